@@ -145,26 +145,26 @@ pub enum DirectoryError {
 impl Directory {
     /// Builds the directory from the state. `now_ms` is ms since 1970.
     pub fn of(state: &State, now_ms: u64) -> Self {
-        let supers = state.meta.seats.iter().map(|row| SuperEntry {
+        let supers = state.group.seats.iter().map(|row| SuperEntry {
             node: row.holder.node.to_string(),
             name: row.holder.name.clone(),
             address: row.holder.address.clone(),
             seat: row.seat.0,
         });
 
-        let validators = &state.validators;
+        let validators = &state.records.validators;
         let set = validators.set.iter().map(|validator| ValidatorEntry {
             node: validator.node.to_string(),
             name: validator.name.clone(),
             address: validator.address.clone(),
         });
 
-        let cluster = |genesis| ClusterId { genesis, ..state.meta.cluster.clone() }.to_string();
+        let cluster = |genesis| ClusterId { genesis, ..state.group.cluster.clone() }.to_string();
         let earlier = validators.earlier.iter().flatten();
 
         Self {
-            cluster: state.meta.cluster.to_string(),
-            version: state.meta.applied.0,
+            cluster: state.group.cluster.to_string(),
+            version: state.group.applied.0,
             time_ms: now_ms,
             supers: supers.collect(),
             validators: ValidatorSet {
@@ -184,7 +184,7 @@ impl Directory {
                     .collect(),
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
                 given_up: RecordRange::all_of(&state.given_up_records()),
-                confirmed_ms: Some(state.meta.confirmed_ms()),
+                confirmed_ms: Some(state.clock.confirmed_ms()),
                 cut_off: false,
                 record_fee: Some(RecordFeeView::of(state)),
             },

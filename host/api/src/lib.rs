@@ -33,6 +33,7 @@ pub mod pool;
 pub mod problem;
 pub mod request;
 pub mod saved_keys;
+pub mod sentences;
 pub mod sorting;
 pub mod text;
 pub mod typed;

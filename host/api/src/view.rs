@@ -188,7 +188,7 @@ pub const fn nonzero_round(round: RoundId) -> Option<u64> {
 pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
     let member = state.members.get(node).or_else(|| state.members.get(&state.latest_key(node)));
     let member = member.map(|member| member.profile.name.as_str());
-    let seat = || state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
+    let seat = || state.group.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
     member.or_else(seat).and_then(non_empty)
 }
 

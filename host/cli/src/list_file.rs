@@ -15,6 +15,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use api::sentences::Sentence as _;
 use clap::Args;
 use commands::failure::Failure;
 use commands::files::read_text;
@@ -206,7 +207,7 @@ impl ListFile {
         let prepared = prepare(&self.rows);
         let mut skipped = std::mem::take(&mut self.skipped);
         for (row, skip) in prepared.skipped {
-            self.add_skipped_row(&mut skipped, row, skip.code(), &skip.to_string());
+            self.add_skipped_row(&mut skipped, row, skip.code(), &skip.sentence());
         }
         (prepared.rows.into_iter().map(|(at, row)| (self.line(at), row)).collect(), skipped)
     }

@@ -3,7 +3,7 @@
 //! `apply` is total: it never fails, waits, logs or reads a clock. A rejection is a reply. `apply` reads only the state
 //! and the command. Settings are in the state, and time is a field that the leader sets.
 
-use crate::{Command, Effects, Feature, LogIndex, Mode, Outcome, Rejection, Reply, SharedRows, State};
+use crate::{Command, Effects, Feature, LogIndex, Mode, Outcome, Rejection, Reply, State};
 
 pub mod idempotency;
 pub mod level;
@@ -14,40 +14,33 @@ pub mod tags;
 impl State {
     /// Applies one command of the log. Every command has an outcome.
     pub fn apply(&mut self, index: LogIndex, command: &Command) -> Outcome {
-        self.apply_in(Mode::Stored, index, command)
-    }
-
-    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack the `shared` rows,
-    /// which the caller adds once, after the last command, with [`State::write_shared`].
-    pub fn apply_together(&mut self, index: LogIndex, command: &Command, shared: &mut SharedRows) -> Outcome {
-        self.execute(Effects::new(index, Mode::Stored), command, shared)
-    }
-
-    pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
-        let mut shared = SharedRows::default();
-        let mut outcome = self.execute(Effects::new(index, mode), command, &mut shared);
-        self.write_shared(shared, &mut outcome.writes);
+        let mut outcome = self.apply_together(index, command);
+        self.write_shared(&mut outcome.writes);
         outcome
     }
 
-    fn execute(&mut self, mut effects: Effects, command: &Command, shared: &mut SharedRows) -> Outcome {
+    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack the shared rows,
+    /// which the caller adds once, after the last command, with [`State::write_shared`].
+    pub fn apply_together(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.execute(Effects::new(index, Mode::Stored), command)
+    }
+
+    pub(crate) fn execute(&mut self, mut effects: Effects, command: &Command) -> Outcome {
         // A simulation gets its commands from a state that has checked them, and changes their amounts.
         let authentic = if effects.mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut effects) };
-        self.execute_authentic(effects, authentic.map(|()| command), shared)
+        self.execute_authentic(effects, authentic.map(|()| command))
     }
 
     /// The part of `apply` after the proof of a signed request is checked.
-    pub(crate) fn execute_authentic(
-        &mut self,
-        mut effects: Effects,
-        command: Result<&Command, Rejection>,
-        shared: &mut SharedRows,
-    ) -> Outcome {
+    pub(crate) fn execute_authentic(&mut self, mut effects: Effects, command: Result<&Command, Rejection>) -> Outcome {
         let reply = command.and_then(|command| self.dispatch(command, &mut effects));
-        self.follow_profiles(&mut effects);
-        self.meta.applied = effects.index;
-        self.store_blocks(&mut effects, shared);
-        Outcome { reply, writes: effects.writes, events: effects.events }
+        self.group.note_applied(effects.index);
+
+        for (old_owner, new_owner) in self.members.store_changes(&mut effects) {
+            self.inherit_usage(old_owner, new_owner);
+        }
+        self.store_changes(&mut effects);
+        effects.into_outcome(reply)
     }
 
     fn dispatch(&mut self, command: &Command, effects: &mut Effects) -> Result<Reply, Rejection> {
@@ -60,15 +53,15 @@ impl State {
             _ if !is_created => Err(Rejection::ClusterNotCreated),
             Command::StartTerm(start) => self.start_term(start, effects),
             Command::Join(join) => self.join(join, effects),
-            Command::Leave(leave) => self.leave(leave, effects),
-            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, effects),
-            Command::BannedHello(node) => Ok(self.note_banned_hello(*node, effects)),
+            Command::Leave(leave) => self.leave(leave),
+            Command::ReportOutdated(outdated) => self.mark_outdated(outdated),
+            Command::BannedHello(node) => Ok(self.note_banned_hello(*node)),
             Command::Settle(settle) => self.settle(settle, effects),
             Command::Claim(claim) => self.claim(claim, effects),
             Command::Owner(request) => self.apply_owner_request(request, effects),
             Command::Approve(approval) => self.approve(approval, effects),
             Command::Operate(operate) => self.operate(operate, effects),
-            Command::Chunk(chunk) => self.store_chunk(chunk, effects),
+            Command::Chunk(chunk) => self.store_chunk(chunk),
             Command::Stage(stage) => self.stage(stage, effects),
             Command::Ready(ready) => self.mark_ready(*ready, effects),
             Command::Unready(unready) => self.mark_unready(unready, effects),
@@ -80,7 +73,7 @@ impl State {
             Command::SealStatement(seal) => self.seal_statement(seal, effects),
             Command::Transfer(transfer) => self.transfer(transfer, effects),
             Command::Evidence(evidence) => self.apply_evidence(evidence, effects),
-            Command::ValidatorConnected(connected) => self.mark_connected(*connected, effects),
+            Command::ValidatorConnected(connected) => self.mark_connected(*connected),
             Command::AddRecordFacts(facts) => self.add_record_facts(facts, effects),
             Command::RecordsReturned(records) => self.note_returned_records(records, effects),
             Command::RenewAttempt(renewal) => self.renew_attempt(renewal, effects),
@@ -91,14 +84,6 @@ impl State {
             Command::RecordBackup(backup) => self.record_backup(*backup),
             Command::ValidatorAhead(ahead) => self.note_validator_ahead(ahead, effects),
             Command::OperateOnce(once) => self.operate_once(once, effects),
-        }
-    }
-
-    /// Updates the index after a command, and passes the counts of former owners to the new ones.
-    pub(crate) fn follow_profiles(&mut self, effects: &mut Effects) {
-        let handovers: Vec<_> = effects.writes.iter().filter_map(|row| self.member_index.update(row)).collect();
-        for (old, new) in handovers {
-            self.inherit_usage(old, new, effects);
         }
     }
 }

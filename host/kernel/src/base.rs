@@ -1,6 +1,4 @@
 //! The types that every other module uses: identifiers, units, limits and encodings.
-//!
-//! This folder imports no other folder of the kernel.
 
 pub mod cbor;
 pub mod decimal;
@@ -9,6 +7,7 @@ pub mod format;
 pub mod hasher;
 pub mod id;
 pub mod limits;
+pub mod marks;
 mod named_enum;
 pub mod node_table;
 pub mod plain;

@@ -4,17 +4,19 @@
 //! network are arguments. The logic is therefore the same on every replica, testable in milliseconds, and replayable on
 //! recorded history. Clippy enforces this with the lists in this crate's `.clippy.toml`.
 //!
-//! Read it in this order:
+//! It has these layers, and each uses only those before it:
 //!
-//! 1. [`base`] has the basic types, and [`readings`](crate::model::members::readings) those of the numbers that followers report.
-//! 2. [`model`] has the commands of the replicated log, the state, and `State::apply`.
-//! 3. `apply` calls the rules of each subject: [`members`](crate::model::members), [`supers`](crate::rules::group), [`settlement`](crate::rules::rounds), [`points`](crate::rules::points), [`policies`](crate::rules::policies),
-//!    [`operator`], [`checks`](crate::observe::checks), [`signed_requests`](crate::model::access::signed) and [`records`](crate::rules::records). Each of them adds rows and methods to `State`, so they import each other.
-//! 4. [`round`](crate::observe::rounds) is what happens before a settlement, in memory only.
-//! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests. [`history_reach`](crate::replay::history_reach) says whether a
-//!    super stores enough history for that.
+//! 1. [`base`]: identifiers, units, limits and encodings.
+//! 2. [`model`]: the rows, the commands of the replicated log, and their outcomes.
+//! 3. [`state`]: one closed part for each subject.
+//! 4. [`observe`]: what supers see of a round before its settlement, in memory only.
+//! 5. [`rules`]: what each command does, by subject.
+//! 6. [`restore`]: how a backup becomes a new cluster.
+//! 7. [`apply`]: from a command to its rule.
+//! 8. [`replay`]: a second state, for audits, shadows, backtests and previews.
 //!
-//! `legacy` has the rules of judgement, of the pool and of the config file that only earlier feature levels use.
+//! A module named `legacy` has the rules that its parent has replaced. Supers follow them during a rolling upgrade, and
+//! replays for old rounds, so their results never change. To learn today's rules, skip these modules.
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![forbid(unsafe_code)]
@@ -45,7 +47,6 @@ pub use model::outcome::*;
 pub use model::settings::{SettingError, SettingKey, Settings};
 pub use state::State;
 pub(crate) use state::decision::Decision;
-pub use state::effects::SharedRows;
 pub(crate) use state::effects::{Effects, Mode};
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! The replicated state machine: a [`command`] changes the [`state`](crate::state), and yields an [`outcome`].
+//! What a cluster stores and exchanges: a [`command`] changes rows, and yields an [`outcome`].
+//!
+//! The rows lie in folders by subject, each with the methods that need no other part of the state. A subject's module
+//! exports all its types.
 
 pub mod access;
 pub mod approvals;

@@ -11,9 +11,9 @@
 //! backtest    How would policies have compared over a history or an uptime trace?
 //! rehearsal   Does one call of a staged policy work with the present members?
 //! outlook     What will happen to a member that stays away?
+//! preview     What would other settings do to the members?
+//! missed      Which decisions in a super's files does a restored cluster lack?
 //! ```
-//!
-//! No other folder of the kernel imports this one.
 
 pub mod audit;
 pub mod backtest;

@@ -12,13 +12,10 @@
 //! Whatever followed the backup is lost, unless a [`recovery`] applies it again. The [`report`] tells an admin which is which.
 
 use crate::base::limits::ANCESTORS;
-use crate::model::records::{IncarnationEnd, Validators};
+use crate::model::records::IncarnationEnd;
 use crate::model::restore::{Difference, RestoreHistory, RestoreReport, Subject};
 use crate::model::rounds::SeatRow;
-use crate::{
-    ChangeLogEntry, ChangeSubject, Effects, Feature, FeatureLevel, LogIndex, Rejection, Reply, Restore, RoundId,
-    RowWrite, Seat, State,
-};
+use crate::{ChangeLogEntry, ChangeSubject, Effects, Feature, FeatureLevel, Rejection, Reply, Restore, Seat, State};
 
 pub mod backup;
 mod balances;
@@ -37,8 +34,8 @@ mod seals;
 
 impl State {
     pub(crate) fn restore(&mut self, restore: &Restore, effects: &mut Effects) -> Result<Reply, Rejection> {
-        let from = self.meta.cluster.to_string();
-        if restore.genesis == self.meta.cluster.genesis {
+        let from = self.group.cluster.to_string();
+        if restore.genesis == self.group.cluster.genesis {
             return Err(Rejection::AlreadyFounded);
         }
         // A key has one role at a time, so a member of the queue cannot become a super.
@@ -46,28 +43,30 @@ impl State {
             return Err(Rejection::WrongRole);
         }
 
-        let backup_ms = self.meta.stamp_ms;
+        let backup_ms = self.clock.stamp_ms;
         let open_losses = self.open_losses(restore.level);
         let now_ms = self.resume_time(restore.now_ms, effects);
         let record_facts = self.record_facts();
-        let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
+        let before = self.group.cluster.genesis;
+        let founder = SeatRow::new(Seat(0), restore.founder.clone(), self.rounds.settled.next());
+        self.group.found_again(restore.genesis, founder);
 
-        let level_before = self.meta.level;
-        self.meta.level = level_before.max(restore.level);
-        self.restart_high_sequences(level_before, effects);
-        self.upgrade_checks(level_before, effects);
-        self.upgrade_hold(level_before, effects);
+        let level_before = self.settings.set_level(self.settings.level.max(restore.level));
+        self.restart_high_sequences(level_before);
+        self.upgrade_checks(level_before);
+        self.upgrade_hold(level_before);
         if restore.level.has(Feature::SharedMemory) {
-            self.upgrade_memory(level_before, effects);
+            self.upgrade_memory(level_before);
         }
         self.begin_paid_lines(level_before);
-        self.keep_restored_pool(effects);
-        self.forget_passes(u8::MAX, effects);
+        self.keep_restored_pool();
+        self.forget_passes(u8::MAX);
 
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
+        let mut history = None;
         let earlier_sets = if restore.level.has(Feature::RestoreHistory) {
-            self.detach_members(effects);
-            let mut ancestors = self.meta.restored.take().unwrap_or_default().ancestors;
+            self.detach_members();
+            let mut ancestors = self.ancestors().to_vec();
             ancestors.push(before);
             let surplus = ancestors.len().saturating_sub(ANCESTORS);
             ancestors.drain(..surplus);
@@ -76,8 +75,8 @@ impl State {
                 RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings: Vec::new() };
             let recovers = restore.level.has(Feature::RestoreRecovery);
             let report = if recovers { Some(report) } else { None };
-            let first_new_member = if recovers { Some(self.meta.next_number) } else { None };
-            self.meta.restored = Some(RestoreHistory {
+            let first_new_member = if recovers { Some(self.members.next_number) } else { None };
+            history = Some(RestoreHistory {
                 ancestors,
                 returned: 0,
                 report,
@@ -85,63 +84,48 @@ impl State {
                 confirmed: None,
                 awaited: None,
             });
-            self.validators.newest_earlier_sets(before)
+            self.records.validators.newest_earlier_sets(before)
         } else {
             None
         };
 
-        self.meta.leader = None;
-        self.meta.last_backup_ms = None;
-        self.meta.missing_rounds = None;
-        self.meta.membership_index = LogIndex(0);
-        self.meta.removed_seats.clear();
+        self.restores.begin(history);
 
         // An approval may have been used after the backup was made.
-        self.meta.change_requests = None;
-        self.drop_attachments(effects);
+        self.approvals.close_all_requests();
+        self.attachments.reset();
         if !open_losses.is_empty() {
             self.report_differences(open_losses, effects);
         }
 
         // A permit may have been used, and any token revoked, after the backup was made.
-        (self.meta.permits, self.meta.operators, self.meta.forgeries) = (None, None, None);
-        self.meta.seats = Vec::from([SeatRow {
-            seat: Seat(0),
-            holder: restore.founder.clone(),
-            reported: false,
-            open_since_ms: 0,
-            grace_until: RoundId(0),
-            load_rounds: 0,
-            first_base: self.meta.settled.next(),
-        }]);
-        self.forget_all_files(effects);
-        self.forget_pings_and_readiness(effects);
+        self.access.reset();
+        self.forget_all_files();
+
+        // The restoring super has pinged no member and compiled no policy yet.
+        self.members.forget_pings(u8::MAX);
+        self.policies.forget_readiness();
 
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
-        self.forget_records(effects);
+        self.records.reset();
         if restore.level.has(Feature::KeptRecords) {
             let end = IncarnationEnd::of_restore(restore.now_ms.max(backup_ms));
             let end = if restore.level.has(Feature::IncarnationEnds) { Some(end) } else { None };
-            self.validators.add_facts(record_facts.with_end(before, end).for_level(self.meta.level), self.meta.level);
-            self.validators.restore_end = end;
+            self.records.recover_facts(record_facts.with_end(before, end), end, self.settings.level);
         } else {
-            self.validators.earlier = earlier_sets;
-        }
-        if self.validators != Validators::default() {
-            effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+            self.records.recover_sets(earlier_sets);
         }
 
-        self.drop_undone_requests(effects);
-        self.drop_uploads_in_progress(effects);
+        self.policies.remove_all_uploads();
 
-        let to = self.meta.cluster.to_string();
+        let to = self.group.cluster.to_string();
         effects.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
         Ok(Reply::Done)
     }
 
     /// What holds the payouts of this state. A restore at that level ends the hold, so its report must name the cause.
     fn open_losses(&self, level: FeatureLevel) -> Vec<Difference> {
-        let unconfirmed = || Difference::lost(Subject::Restores, &self.meta.cluster, "");
+        let unconfirmed = || Difference::lost(Subject::Restores, &self.group.cluster, "");
         if !level.has(Feature::LostHistory) {
             return Vec::from_iter(self.holds_payouts().then(unconfirmed));
         }
@@ -149,22 +133,6 @@ impl State {
         let mut losses = self.history_losses();
         losses.extend(self.unconfirmed_restore().map(|_| unconfirmed()));
         losses
-    }
-
-    /// The restoring super has pinged no member and compiled no policy yet.
-    fn forget_pings_and_readiness(&mut self, effects: &mut Effects) {
-        for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
-            member.hot.last_pinged_by = 0;
-            effects.store_hot(member.profile.number);
-        }
-
-        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_acknowledged()) {
-            row.ready_seats.clear();
-            row.unready_seats.clear();
-            row.ready_validators.clear();
-            row.unready_validators.clear();
-            effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
-        }
     }
 }
 
@@ -205,8 +173,8 @@ mod tests {
         assert!(world.apply(restore("new", 99)).reply.is_ok());
         world.check_consistency();
 
-        let old = &before.meta;
-        let new = &world.state.meta;
+        let old = &before.meta();
+        let new = &world.state.meta();
         assert_eq!((&new.cluster.id, new.cluster.genesis), (&old.cluster.id, Genesis([99; 16])));
         assert_eq!(
             (new.settled, new.term, new.issued, new.treasury),
@@ -214,7 +182,7 @@ mod tests {
         );
         assert_eq!((&new.settings, new.settings_version), (&old.settings, old.settings_version));
         assert_eq!((new.seats.len(), new.seats[0].holder.node, new.leader), (1, node("new"), None));
-        assert_eq!((world.state.sum(), world.state.wallets.clone()), (0, before.wallets.clone()));
+        assert_eq!((world.state.sum(), world.state.ledger.wallets.clone()), (0, before.ledger.wallets.clone()));
 
         for (key, member) in world.state.members.iter() {
             let was = &before.members[key].hot;
@@ -226,8 +194,11 @@ mod tests {
         }
 
         for slot in [0, 1] {
-            assert_eq!(world.state.slots[slot].row, before.slots[slot].row, "the same policies decide");
-            assert_eq!(world.state.slots[slot].memory, before.slots[slot].memory);
+            assert_eq!(
+                world.state.policies.slots[slot].row, before.policies.slots[slot].row,
+                "the same policies decide"
+            );
+            assert_eq!(world.state.policies.slots[slot].memory, before.policies.slots[slot].memory);
         }
         assert!(world.state.policies.values().all(|row| row.ready_seats.is_empty()), "the new super must compile them");
     }
@@ -238,11 +209,11 @@ mod tests {
         let join = world.join("A");
         world.apply(Command::Join(join));
         world.settle(&SimulatedRound::default());
-        let genesis = world.state.meta.cluster.genesis.0[0];
-        let before = world.state.meta.seats.clone();
+        let genesis = world.state.group.cluster.genesis.0[0];
+        let before = world.state.group.seats.clone();
         assert_eq!(world.apply(restore("new", genesis)).reply, Err(Rejection::AlreadyFounded));
         assert_eq!(world.apply(restore("A", 99)).reply, Err(Rejection::WrongRole));
-        assert_eq!(world.state.meta.seats, before);
+        assert_eq!(world.state.group.seats, before);
         assert!(restore("new", 99).is_leader_only(), "other nodes cannot submit it");
     }
 
@@ -251,7 +222,7 @@ mod tests {
         let change = SettingChange { key: "round.grace_rounds".into(), value: value.into() };
         world.operate("", Operation::ApplyFileSettings(vec![change])).reply.unwrap();
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
-        world.state.meta.settings.grace_rounds
+        world.state.settings.active.grace_rounds
     }
 
     #[test]
@@ -302,7 +273,7 @@ mod tests {
         let before = world.state.clone();
         world.apply(restore("new", 99)).reply.unwrap();
         world.check_consistency();
-        assert!(world.state.queue.is_empty());
+        assert!(world.state.members.queue.is_empty());
         for _ in 0..10 {
             world.settle(&SimulatedRound::default());
         }
@@ -317,7 +288,7 @@ mod tests {
             );
         };
         ["A", "B", "C", "banned"].into_iter().for_each(|name| assert_unchanged(&world, name));
-        assert_eq!(world.state.slots[1].memory, before.slots[1].memory);
+        assert_eq!(world.state.policies.slots[1].memory, before.policies.slots[1].memory);
 
         let banned = world.join("banned");
         assert!(matches!(world.apply(Command::Join(banned)).reply, Err(Rejection::Banned { .. })));
@@ -332,17 +303,17 @@ mod tests {
 
         // A return does not count as a join, so leaving again before the settlement does not free one.
         world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
-        assert_eq!(world.state.meta.joins, 1);
+        assert_eq!(world.state.members.joins, 1);
         world.settle(&SimulatedRound::default());
         world.check_consistency();
-        assert_eq!(world.state.queue.len(), 3);
+        assert_eq!(world.state.members.queue.len(), 3);
         assert_eq!(world.state.members[&node("A")].hot.standing, Standing::Good);
     }
 
     #[test]
     fn a_node_of_an_earlier_incarnation_learns_the_ancestors() {
         let mut world = with_members(Settings::default(), &["A"]);
-        let first = world.state.meta.cluster.clone();
+        let first = world.state.group.cluster.clone();
         let join = world.join("A");
         let mut hello = Hello {
             source_port: join.port,
@@ -379,14 +350,14 @@ mod tests {
     #[test]
     fn earlier_sets_of_validators_are_kept() {
         let mut world = with_members(Settings::default(), &[]);
-        let first = world.state.meta.cluster.genesis;
+        let first = world.state.group.cluster.genesis;
         let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
         world.operate("", Operation::AddValidator(validator));
-        let sets = world.state.validators.sets.clone();
+        let sets = world.state.records.validators.sets.clone();
 
         world.apply(restore("new", 99)).reply.unwrap();
         world.check_consistency();
-        let validators = &world.state.validators;
+        let validators = &world.state.records.validators;
         assert_eq!((validators.version, validators.set.len()), (0, 0), "validators must be added again");
         assert_eq!(
             validators.earlier_sets(),
@@ -410,7 +381,7 @@ mod tests {
         assert_eq!((is_answered(validator_key), is_answered(class_key)), (false, true));
 
         world.operate_once(validator_key, None, add).reply.unwrap();
-        assert_eq!(world.state.validators.set.len(), 1);
+        assert_eq!(world.state.records.validators.set.len(), 1);
     }
 
     #[test]
@@ -418,8 +389,8 @@ mod tests {
         let mut world = World::at_level(FeatureLevel(0), Settings::default(), &[]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
         world.settle(&SimulatedRound::default());
-        let queue = world.state.queue.clone();
+        let queue = world.state.members.queue.clone();
         world.apply(restore_at("new", 99, FeatureLevel::default())).reply.unwrap();
-        assert_eq!((world.state.queue.clone(), world.state.meta.restored.clone()), (queue, None));
+        assert_eq!((world.state.members.queue.clone(), world.state.restores.history.clone()), (queue, None));
     }
 }

@@ -1,115 +1,91 @@
-//! The state of a cluster and `apply`, the only way to change it.
+//! The replicated state. It has one [`Part`] for each subject, and no part imports another.
 //!
-//! `apply` is total: it never fails, waits, logs or reads a clock. A rejection is a reply. `apply` reads only the state
-//! and the command. Settings are in the state, and time is a field that the leader sets.
+//! Any code may read a part. A rule changes it only through the methods in its file, which name what happens, such as
+//! `ledger.charge`. Methods that end in `_mut` hand out a whole row, and only the subject that owns the row calls them.
+//! Each [`table`] records its changed rows, and `apply` hands them to the store.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use core::ops::Deref;
 
-use self::members::index::MemberIndex;
-use crate::base::node_table::NodeTable;
-use crate::base::shared::Shared;
-use crate::model::access::{AnsweredRequest, Attachment};
-use crate::model::members::{Member, NetworkGroup, PastBlock};
-use crate::model::points::{Payout, Wallet};
-use crate::model::policies::{PolicyRow, Slot, SlotState};
-use crate::model::records::{Batch, BatchContents, RecordIndex, UsageTable, Validators};
-use crate::{Digest, Ip, LogIndex, MemberNumber, Meta, NodeId};
+use self::access::Access;
+use self::approvals::Approvals;
+use self::attachments::Attachments;
+use self::checks::Checks;
+use self::group::Group;
+use self::members::Members;
+use self::points::Ledger;
+use self::policies::Policies;
+use self::records::Records;
+use self::restore::Restores;
+use self::rounds::Rounds;
+use self::settings::ClusterSettings;
+use crate::model::time::ClusterTime;
 
-pub mod canonical;
-pub mod decision;
-pub(crate) mod effects;
+pub mod access;
+pub mod approvals;
+pub mod attachments;
+pub mod checks;
 pub mod group;
-mod load;
 pub mod members;
+pub mod points;
 pub mod policies;
-pub mod queries;
+pub mod records;
+pub mod restore;
+pub mod rounds;
 pub mod settings;
-pub mod time;
+mod time;
 
-/// The replicated state. Any code may read its fields, but only [`State::apply`] changes them.
+mod canonical;
+mod copies;
+pub(crate) mod decision;
+pub(crate) mod effects;
+mod queries;
+pub mod simulations;
+mod stored;
+pub mod table;
+
+/// The state of a cluster. Only [`State::apply`] changes it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct State {
-    /// Cluster-wide values.
-    pub meta: Meta,
-    /// All known members, by key.
-    pub members: NodeTable<Member>,
-    /// The key of each member, by its number.
-    pub numbers: Shared<BTreeMap<MemberNumber, NodeId>>,
-    /// The queue since the last settlement, in ascending order of key.
-    pub queue: Arc<[NodeId]>,
-    /// The uptime and failures of the members in the last month, by member number / 256.
-    pub pasts: BTreeMap<u32, Arc<PastBlock>>,
-    pub wallets: BTreeMap<NodeId, Wallet>,
-    /// Slots, in the order of [`Slot::ALL`].
-    pub slots: [SlotState; Slot::ALL.len()],
-    /// Policies that are staged or in use.
-    pub policies: BTreeMap<Digest, PolicyRow>,
-    /// Complete components, by digest.
-    pub components: BTreeMap<Digest, Arc<[u8]>>,
-    /// Incomplete uploads: size of the component, and the bytes so far.
-    pub uploads: BTreeMap<Digest, (u32, Vec<u8>)>,
-    /// Network groups, derived from the members.
-    pub network_groups: BTreeMap<Ip, NetworkGroup>,
-    /// The indexes of these groups, so that a new group finds the highest one without a search.
-    pub group_indexes: BTreeSet<u32>,
-    /// Each member with its network group, so that a join counts the places of a network without reading all members.
-    pub network_members: Shared<BTreeSet<(Ip, MemberNumber)>>,
-    /// The validators, which sign records.
-    pub validators: Validators,
-    /// Batches of records that are still needed.
-    pub batches: BTreeMap<u64, Arc<Batch>>,
-    /// The records of unsealed batches.
-    pub contents: BTreeMap<u64, Arc<BatchContents>>,
-    /// Indexes that are derived from the batches.
-    pub record_index: RecordIndex,
-    /// The records of each author in a day; empty before [`Feature::AuthorFacts`](crate::Feature::AuthorFacts).
-    pub usage: UsageTable,
-    /// The members by owner, name and endpoint.
-    pub member_index: MemberIndex,
-    /// The latest requests with an idempotency key, by log index.
-    pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
-    /// The summaries of all payouts, by number.
-    pub payouts: Shared<BTreeMap<u32, Payout>>,
-    /// The details of requests for approvals and of the last restore, and the keys of paid compensations.
-    pub attachments: Shared<BTreeMap<LogIndex, Arc<Attachment>>>,
+    pub clock: Part<ClusterTime>,
+    pub settings: Part<ClusterSettings>,
+    pub rounds: Part<Rounds>,
+    pub group: Part<Group>,
+    pub access: Part<Access>,
+    pub approvals: Part<Approvals>,
+    pub policies: Part<Policies>,
+    pub records: Part<Records>,
+    pub members: Part<Members>,
+    pub checks: Part<Checks>,
+    pub ledger: Part<Ledger>,
+    pub restores: Part<Restores>,
+    pub attachments: Part<Attachments>,
 }
 
-impl State {
-    /// Whether the cluster has been created.
-    pub const fn is_created(&self) -> bool {
-        !self.meta.cluster.id.is_empty()
-    }
+/// One subject's part of the state. Outside of this module, its fields can only be read.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Part<T>(T);
 
-    pub fn slot(&self, slot: Slot) -> &SlotState {
-        let [reward, ban, signing, check] = &self.slots;
-        match slot {
-            Slot::Reward => reward,
-            Slot::Ban => ban,
-            Slot::Signing => signing,
-            Slot::Check => check,
-        }
-    }
+impl<T> Deref for Part<T> {
+    type Target = T;
 
-    pub(crate) fn slot_mut(&mut self, slot: Slot) -> &mut SlotState {
-        let [reward, ban, signing, check] = &mut self.slots;
-        match slot {
-            Slot::Reward => reward,
-            Slot::Ban => ban,
-            Slot::Signing => signing,
-            Slot::Check => check,
-        }
+    #[inline]
+    fn deref(&self) -> &T {
+        &self.0
     }
+}
 
-    /// The members of the queue with their rows, in ascending order of key.
-    pub fn queued(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.members.iter().filter(|(_, member)| member.hot.queue_state.is_queued())
+#[cfg(any(test, feature = "testing"))]
+impl<T> Part<T> {
+    /// The fields, for a test that needs a state which would take many commands.
+    pub const fn for_test(&mut self) -> &mut T {
+        &mut self.0
     }
+}
 
-    /// The sum of all accounts: zero, always.
-    pub fn sum(&self) -> i128 {
-        let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
-        let wallets: i128 = self.wallets.values().map(|w| i128::from(w.balance.0)).sum();
-        i128::from(self.meta.treasury.0) + earned + wallets + i128::from(self.paid_points().0)
-    }
+/// Removes items from a stored list. An empty one is stored as `None`, like one from before the list existed.
+fn remove_from<T>(list: &mut Option<Vec<T>>, selects: impl Fn(&T) -> bool) {
+    list.take_if(|items| {
+        items.retain(|item| !selects(item));
+        items.is_empty()
+    });
 }

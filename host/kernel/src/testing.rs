@@ -217,11 +217,11 @@ pub fn partial_report(cluster: &ClusterId, open: OpenRound, seat: Seat, members:
 /// The merged report of the next round, in which only the first seat observed the queue. The guard has not evaluated
 /// it, so the round is trusted.
 pub fn report(state: &State, presence: impl FnMut(&NodeId) -> Presence) -> Report {
-    let seen: Vec<Presence> = state.queue.iter().map(presence).collect();
+    let seen: Vec<Presence> = state.members.queue.iter().map(presence).collect();
     let column = |value: fn(Presence) -> u8| seen.iter().copied().map(value).collect();
     Report {
-        round: state.meta.settled.next(),
-        term: state.meta.term,
+        round: state.rounds.settled.next(),
+        term: state.group.term,
         presence: column(Presence::code),
         facts: vec![0; seen.len()],
         pinged: column(|seen| u8::from(seen != Presence::Unknown)),

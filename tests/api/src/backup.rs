@@ -42,7 +42,7 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     for down in [&[3][..], &[3], &[]] {
         old.settle(down).await;
     }
-    let name = old.group.read(|state| state.meta.cluster.to_string());
+    let name = old.group.read(|state| state.group.cluster.to_string());
     let expires_ms = old.group.now_ms() + 60_000;
     assert_eq!(old.post("/v1/claims", claim(&name, 1, 1, expires_ms)).await.status, StatusCode::OK);
     let set = json!({ "settings": { "round.interval_ms": 5_000 } });
@@ -76,7 +76,7 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     let restored = restore(&config, from(&file), 1).await.unwrap();
     assert_eq!(
         (restored.from.to_string(), restored.round, restored.node),
-        (name.clone(), old.group.read(|state| state.meta.settled), key(200).id())
+        (name.clone(), old.group.read(|state| state.rounds.settled), key(200).id())
     );
     assert_ne!(restored.cluster.genesis, restored.from.genesis);
     let state = std::fs::read(config.data_dir.join("super.redb")).unwrap();
@@ -139,7 +139,7 @@ async fn a_backup_has_an_age_from_its_report_until_a_restore() {
     let metrics = rig.get("/metrics").await.text;
     assert!(metrics.contains("\npingward_has_backup 0") && !metrics.contains("pingward_backup_age"), "{metrics}");
 
-    let cluster = rig.group.read(|state| state.meta.cluster.to_string());
+    let cluster = rig.group.read(|state| state.group.cluster.to_string());
     for changed in [1, 0] {
         assert_eq!(report(&cluster).await.json()["changed"], changed);
     }

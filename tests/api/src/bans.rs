@@ -53,7 +53,7 @@ async fn a_ban_with_a_wrong_list_of_nodes_changes_nothing() {
 #[tokio::test]
 async fn a_ban_stays_active_and_keeps_its_end_when_rounds_become_longer() {
     let mut rig = Rig::new().await.with_followers(3).await;
-    let rounds = rig.group.read(|state| state.meta.settings.rounds_in_days(20));
+    let rounds = rig.group.read(|state| state.settings.active.rounds_in_days(20));
     rig.operate("POST", "/v1/bans", &json!({ "node": id(1), "rounds": rounds, "reason": "abuse" })).await.ok();
     let until_ms = |bans: &Value| bans["bans"][0]["until_ms"].as_u64().unwrap();
     let before = until_ms(&rig.read("/v1/bans").await);

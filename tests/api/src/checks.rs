@@ -59,13 +59,13 @@ impl Rig {
     /// Like [`Rig::settle_checks`], with an excuse for all failures.
     async fn settle_excusing(&mut self, verdicts: &[(u8, Verdict)], excuse: Option<Excuse>) -> RoundId {
         self.settle_with(&[], self.group.now_ms(), |report, state| {
-            let (mode, len) = (state.check_mode(), state.queue.len());
+            let (mode, len) = (state.check_mode(), state.members.queue.len());
             if mode == CheckMode::Off {
                 return;
             }
             let (mut columns, mut confirmed, mut excuses) =
                 (CheckColumns::unchecked(len), Bits::zeros(len), Vec::new());
-            for (at, node) in state.queue.iter().enumerate() {
+            for (at, node) in state.members.queue.iter().enumerate() {
                 let passed = Verdict { outcome: CheckOutcome::Passed, ..Verdict::default() };
                 let verdict =
                     verdicts.iter().find(|(n, _)| key(*n).id() == *node).map_or(passed, |(_, verdict)| *verdict);
@@ -94,13 +94,13 @@ impl Rig {
             report.checks = Some(Box::new(CheckReport {
                 mode,
                 policy: state.slot(Slot::Check).row.active,
-                base: state.meta.settled,
+                base: state.rounds.settled,
                 seats: vec![(Seat(0), columns)],
                 confirmed,
                 fault: None,
                 excused: Bits::zeros(len),
                 doubted: None,
-                level: state.meta.level,
+                level: state.settings.level,
             }));
             for (at, excuse) in excuses {
                 report.set_excuse(at, excuse);
@@ -274,7 +274,7 @@ async fn a_failure_without_a_strike_is_explained() {
     assert_says(&rig.read(&path(1, "")).await, &first);
     rig.set_mode("enforce").await;
 
-    let until = rig.group.read(|state| state.meta.settled.plus(2));
+    let until = rig.group.read(|state| state.rounds.settled.plus(2));
     let patience = Excuse { kind: ExcuseKind::Patience, until: Some(until) };
     let unjudged = Verdict { outcome: CheckOutcome::Unknown, ..NOT_FOUND };
     rig.settle_excusing(&[(1, STALE), (2, HostReason::Busy.into()), (3, unjudged)], Some(patience)).await;

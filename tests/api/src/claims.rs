@@ -18,7 +18,7 @@ async fn rig_with_earnings() -> Rig {
 }
 
 fn payload(rig: &Rig, sequence: u64, amount: impl Into<Value>) -> Value {
-    let cluster = rig.group.read(|state| state.meta.cluster.to_string());
+    let cluster = rig.group.read(|state| state.group.cluster.to_string());
     json!({ "cluster": cluster, "sequence": sequence, "expires_ms": rig.group.now_ms() + 60_000, "amount": amount.into() })
 }
 
@@ -33,7 +33,7 @@ async fn send(rig: &Rig, envelope: &Value) -> Answer {
 fn balances(rig: &Rig, n: u8) -> (i64, i64) {
     let node = key(n).id();
     rig.group.read(|state| {
-        (state.members[&node].hot.earned.0, state.wallets.get(&node).map_or(0, |wallet| wallet.balance.0))
+        (state.members[&node].hot.earned.0, state.ledger.wallets.get(&node).map_or(0, |wallet| wallet.balance.0))
     })
 }
 

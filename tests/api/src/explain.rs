@@ -36,7 +36,7 @@ async fn the_advice_follows_what_the_supers_saw_last() {
         let mut rig = Rig::new().await.with_followers(4).await;
         rig.settle(&[]).await;
         rig.settle_with(&[1], rig.group.now_ms(), |report, state| {
-            let at = state.queue.binary_search(&key(1).id()).unwrap();
+            let at = state.members.queue.binary_search(&key(1).id()).unwrap();
             (report.facts[at], report.pinged[at]) = (facts, u8::from(was_pinged));
         })
         .await;
@@ -217,7 +217,7 @@ async fn an_absent_node_names_the_one_with_its_name_that_is_up_at_its_address() 
     };
     let settle_absent = async |rig: &mut Rig, node: u8| {
         rig.settle_with(&[node], rig.group.now_ms(), |report, state| {
-            let at = state.queue.binary_search(&key(node).id()).unwrap();
+            let at = state.members.queue.binary_search(&key(node).id()).unwrap();
             (report.facts[at], report.pinged[at]) = (fact::ABSENT, 0);
         })
         .await;

@@ -51,7 +51,7 @@ pub(super) async fn sync(rig: &Rig, hosts: &[&str]) {
 /// Settles a round without pings, in which these hosts fail their checks.
 pub(super) async fn settle(rig: &mut Rig, failing: &[&str]) {
     rig.settle_with(&[], rig.group.now_ms(), |report, state| {
-        let (mode, len) = (state.check_mode(), state.queue.len());
+        let (mode, len) = (state.check_mode(), state.members.queue.len());
         let (mut columns, mut confirmed, mut excuses) = (CheckColumns::unchecked(len), Bits::zeros(len), Vec::new());
         (report.pinged, report.answered, report.facts) = (vec![0; len], vec![0; len], vec![fact::LISTED; len]);
         report.seats[0].rtt.fill(0);
@@ -73,13 +73,13 @@ pub(super) async fn settle(rig: &mut Rig, failing: &[&str]) {
             Box::new(CheckReport {
                 mode,
                 policy: state.slot(Slot::Check).row.active,
-                base: state.meta.settled,
+                base: state.rounds.settled,
                 seats: vec![(Seat(0), columns)],
                 confirmed,
                 fault: None,
                 excused: Bits::zeros(len),
                 doubted: None,
-                level: state.meta.level,
+                level: state.settings.level,
             })
         });
         for (at, kind) in excuses {

@@ -188,7 +188,7 @@ async fn the_age_of_the_last_answer_grows_while_a_node_is_down() {
     let mut rig = Rig::new().await.with_followers(2).await;
     let path = format!("/v1/nodes/{}", key(1).id());
     rig.settle(&[]).await;
-    let interval = rig.group.read(|state| state.meta.settings.interval_ms);
+    let interval = rig.group.read(|state| state.settings.active.interval_ms);
     let answered_ms = rig.group.now_ms();
     for round in 1..=3 {
         rig.settle_at(&[1], answered_ms + round * interval).await;

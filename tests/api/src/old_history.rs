@@ -44,8 +44,8 @@ impl OldHistory {
         self
     }
 
-    pub const fn now_ms(&self) -> u64 {
-        self.state.meta.stamp_ms
+    pub fn now_ms(&self) -> u64 {
+        self.state.clock.stamp_ms
     }
 
     pub fn join(&mut self, n: u8) {
@@ -62,7 +62,7 @@ impl OldHistory {
     }
 
     fn apply(&mut self, command: Command) {
-        let index = LogIndex(self.state.meta.applied.0 + 1);
+        let index = LogIndex(self.state.group.applied.0 + 1);
         let outcome = self.state.apply(index, &command);
         outcome.reply.unwrap();
         self.store.commit(&[Entry { index, command }], &outcome.writes).unwrap();

@@ -7,7 +7,7 @@ use super::rig::{Rig, column, id};
 
 /// Settles a round for each set of followers that are down, 10 s apart. Returns when the first one began.
 async fn play(rig: &mut Rig, rounds: &[&[u8]]) -> u64 {
-    let start_ms = rig.group.read(|state| state.meta.stamp_ms).next_multiple_of(1_000) + 60_000;
+    let start_ms = rig.group.read(|state| state.clock.stamp_ms).next_multiple_of(1_000) + 60_000;
     rig.settle_at(&[], start_ms).await;
     for (down, round) in rounds.iter().zip(1..) {
         rig.settle_at(down, start_ms + round * 10_000).await;

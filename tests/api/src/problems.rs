@@ -181,7 +181,7 @@ async fn concurrent_reads_are_limited_and_rejected_as_busy_after_a_wait() {
         assert_eq!(ask(&router, get(path)).await.code(), "busy", "{path}");
     }
     // Reads of one or two rows have a limit of their own. Claims need such reads.
-    let cluster = rig.group.read(|state| state.meta.cluster.to_string());
+    let cluster = rig.group.read(|state| state.group.cluster.to_string());
     let expires_ms = rig.group.now_ms() + 60_000;
     let payload = json!({ "cluster": cluster, "sequence": 1, "expires_ms": expires_ms, "amount": 1 }).to_string();
     let claim = serde_json::to_string(&key(1).envelope(CLAIM_TYPE, payload.as_bytes())).unwrap();

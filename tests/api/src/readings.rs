@@ -26,8 +26,8 @@ async fn rig(public_inputs: bool) -> Rig {
     for round in 2..=12 {
         rig.settle_with(&[], rig.group.now_ms(), |report, state| {
             report.data.fill(u64::MAX);
-            report.readings = ReadingColumns::missing(state.reading_names(), state.queue.len());
-            for (at, node) in state.queue.iter().enumerate() {
+            report.readings = ReadingColumns::missing(state.reading_names(), state.members.queue.len());
+            for (at, node) in state.members.queue.iter().enumerate() {
                 let wind = if *node == key(1).id() { 1_000_000 } else { 2_000_000 };
                 report
                     .readings

@@ -12,7 +12,7 @@ use super::rig::{Rig, RigOptions, column, id, key};
 
 /// Lets the key `n` answer after `n` times 100 µs, unless it is down.
 fn time_answers(report: &mut Report, state: &State) {
-    for (code, node) in report.seats[0].rtt.iter_mut().zip(state.queue.iter()).filter(|(code, _)| **code != 0) {
+    for (code, node) in report.seats[0].rtt.iter_mut().zip(state.members.queue.iter()).filter(|(code, _)| **code != 0) {
         let n = (1..=40).find(|n| key(*n).id() == *node).unwrap();
         *code = rtt_code(100 * u32::from(n));
     }

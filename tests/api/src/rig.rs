@@ -260,7 +260,7 @@ impl Rig {
     pub async fn settle_with(&mut self, down: &[u8], now_ms: u64, change: impl FnOnce(&mut Report, &State)) -> RoundId {
         let settle = self.group.read(|state| settlement(state, self.ban_policy, down, now_ms, change));
         let Reply::Settled { round } = self.propose(settle).await else { panic!("not settled") };
-        let nodes = self.group.read(|state| state.queue.iter().rev().copied().collect());
+        let nodes = self.group.read(|state| state.members.queue.iter().rev().copied().collect());
         self.order.send_replace(PingOrder { round, nodes });
         self.publish();
         round
@@ -311,7 +311,7 @@ impl Rig {
 
     /// The cluster, as `id#genesis`.
     pub fn cluster(&self) -> String {
-        self.group.read(|state| state.meta.cluster.to_string())
+        self.group.read(|state| state.group.cluster.to_string())
     }
 
     /// A payload with these fields for this cluster, which is valid for ten minutes. The fields may override both.
@@ -340,7 +340,7 @@ impl Rig {
     /// Values that a rejected request must leave unchanged: the last log index, the sum of all balances and the last
     /// settled round.
     pub fn fingerprint(&self) -> (u64, i128, u64) {
-        self.group.read(|state| (state.meta.applied.0, state.sum(), state.meta.settled.0))
+        self.group.read(|state| (state.group.applied.0, state.sum(), state.rounds.settled.0))
     }
 }
 

@@ -296,7 +296,7 @@ async fn an_idempotency_key_belongs_to_one_token() {
         request.headers_mut().insert("idempotency-key", "same".parse().unwrap());
         rig.ask(request).await.status
     };
-    let answers = || rig.group.read(|state| state.answered_requests.len());
+    let answers = || rig.group.read(|state| state.access.answered.len());
     assert_eq!([ban("operator", 1).await, ban("operator", 1).await], [StatusCode::CREATED; 2]);
     assert_eq!(answers(), 1);
     assert!(ban("operator", 2).await.is_client_error(), "its own key is used");

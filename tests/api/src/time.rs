@@ -14,7 +14,7 @@ async fn an_operator_rewinds_the_time_and_entries_of_accounts_get_true_dates() {
     let wrong_ms = true_ms + 40 * DAY_MS;
     rig.settle_at(&[], wrong_ms).await;
     let mut applied = rig.group.applied();
-    while rig.group.read(|state| state.meta.majority_offset_ms().is_none()) {
+    while rig.group.read(|state| state.clock.majority_offset_ms().is_none()) {
         applied.changed().await.unwrap();
     }
 

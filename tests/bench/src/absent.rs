@@ -48,7 +48,7 @@ async fn measure(options: &Options) -> Result<bool> {
     for _ in 0..3 {
         driver.settle(leader).await?;
     }
-    let index = leader.group.read(|state| state.meta.applied);
+    let index = leader.group.read(|state| state.group.applied);
     wait_until_applied(&third, |applied| applied.index >= index).await?;
     let identity = tokio::time::timeout(TIMEOUT, third.kill()).await.context("a super does not stop")??;
 
@@ -63,7 +63,7 @@ async fn measure(options: &Options) -> Result<bool> {
 
     let began = Instant::now();
     let restarted = identity.start().await?;
-    let (index, settled) = leader.group.read(|state| (state.meta.applied, state.meta.settled));
+    let (index, settled) = leader.group.read(|state| (state.group.applied, state.rounds.settled));
     wait_until_applied(&restarted, |applied| applied.index >= index && applied.settled >= settled).await?;
     let catch_up_time = began.elapsed();
     ensure!(

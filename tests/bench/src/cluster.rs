@@ -131,7 +131,7 @@ impl BenchCluster {
 
     /// Applies a command. [`BenchCluster::commit`] writes its rows.
     pub(crate) fn apply(&mut self, command: Command) -> Result<()> {
-        let index = LogIndex(self.state.meta.applied.0 + 1);
+        let index = LogIndex(self.state.group.applied.0 + 1);
         let outcome = self.state.apply(index, &command);
         outcome.reply.map_err(|reject| anyhow!("the kernel rejected a command of the benchmark: {reject:?}"))?;
         self.entries.push(Entry { index, command });
@@ -150,7 +150,7 @@ impl BenchCluster {
         (report, partials): (Report, Vec<SignedPartialReport>),
         policies: &DefaultPolicies,
     ) -> Result<()> {
-        self.now_ms += self.state.meta.settings.interval_ms;
+        self.now_ms += self.state.settings.active.interval_ms;
         let inputs = DecisionInputs::gather(&self.state, report, partials, self.now_ms);
         let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
         self.apply(Command::Settle(Box::new(settle)))
@@ -184,9 +184,9 @@ impl SimulatedObserver {
 
     /// Observations of the next round: almost all members are up, with different round-trip times.
     pub(crate) fn observe(&mut self, state: &State) -> Result<(Report, Vec<SignedPartialReport>)> {
-        let (meta, members) = (&state.meta, state.queue.len());
-        let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
-        let mut partial = testing::partial_report(&meta.cluster, open, Seat(0), members);
+        let members = state.members.queue.len();
+        let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
+        let mut partial = testing::partial_report(&state.group.cluster, open, Seat(0), members);
         partial.readings = ReadingColumns::missing(state.reading_names(), members);
         let mut presence = Vec::with_capacity(members);
         for (at, rtt) in partial.rtt.iter_mut().enumerate() {

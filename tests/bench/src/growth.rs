@@ -61,11 +61,14 @@ fn measure(members: u32, policies: &DefaultPolicies) -> Result<[f64; COLUMNS.len
         locked.push(longest_wait);
         checkpoint.time(|| cluster.commit())?;
     }
-    let last = cluster.store.round(cluster.state.meta.settled)?.context("the last round is not stored")?;
+    let last = cluster.store.round(cluster.state.rounds.settled)?.context("the last round is not stored")?;
     ensure!(last.slots.iter().all(|slot| slot.fault.is_none()), "a policy has failed: {:?}", last.slots);
     snapshot.time(|| anyhow::Ok(cluster.store.snapshot(&SpoolLocation::folder(folder.path()))?.1.read(0, 1)?))?;
     drop(cluster);
-    ensure!(restart.time(|| open()?.load())?.queue.len() == members as usize, "members are missing after the restart");
+    ensure!(
+        restart.time(|| open()?.load())?.members.queue.len() == members as usize,
+        "members are missing after the restart"
+    );
     let (peak_mib, file_mib) = (crate::process::peak_mib(std::process::id())?, (file.metadata()?.len() >> 20) as f64);
     Ok([
         join.ms(50),

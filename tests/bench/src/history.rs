@@ -198,7 +198,7 @@ fn simulate(
     (0..WARM_UP_ROUNDS).try_for_each(|_| network.settle(policies))?;
 
     // An old cluster has all the certificates that it may keep.
-    for _ in 0..network.cluster.state.meta.settings.certificates.min(options.records * options.days) {
+    for _ in 0..network.cluster.state.settings.active.certificates.min(options.records * options.days) {
         network.cluster.now_ms += 1;
         source.add(&mut network.cluster, 1)?;
     }
@@ -264,7 +264,7 @@ fn backup(dir: &Path, name: &str) -> Result<(u64, Tables)> {
     ensure!(output.status.success(), "the backup failed: {}", String::from_utf8_lossy(&output.stderr));
     let store = Store::open(&Disk::memory(), u64::MAX)?;
     store.restore_backup(&Backup::read(File::open(file)?)?, &())?;
-    Ok((store.load()?.meta.settled.0, store.table_usage()?))
+    Ok((store.load()?.rounds.settled.0, store.table_usage()?))
 }
 
 fn print_shares(title: &str, shares: &Shares) {

@@ -68,7 +68,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 fn join_with_address(cluster: &mut BenchCluster, number: u32) -> Result<()> {
     let (key, now_ms) = (member_key(number), cluster.now_ms);
     cluster.apply(Command::Join(Join { node: key.id(), ..join(number, now_ms) }))?;
-    let (id, address) = (&cluster.state.meta.cluster, format!("0x{:.40}", key.id().to_string()));
+    let (id, address) = (&cluster.state.group.cluster, format!("0x{:.40}", key.id().to_string()));
     let payload =
         json!({ "cluster": id.to_string(), "sequence": 1, "expires_ms": now_ms + 60_000, "address": address });
     let payload = payload.to_string().into_bytes();

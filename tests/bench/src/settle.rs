@@ -95,7 +95,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let history = cluster.store.history_bytes()?.saturating_sub(history);
     times.written_with_checkpoints = written_with_checkpoints(&mut cluster, &policies, options.rounds)?;
     ensure!(
-        cluster.state.queue.len() == options.members as usize,
+        cluster.state.members.queue.len() == options.members as usize,
         "some members left the queue, so the figures are invalid"
     );
     ensure!(times.differences == 0, "{} results differ from those of the native builds", times.differences);

@@ -284,7 +284,7 @@ fn a_rejected_folder_is_never_chosen_and_the_audit_names_the_loss() {
     let output = run(&site.folder, &words("cluster restore before --replace --no-previous"));
     assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("undone: january"));
     let stored = store::StoppedSuper::read(&site.folder.join("data/super.redb")).unwrap().state;
-    assert_eq!(stored.meta.seats[0].holder.address, site.grpc);
+    assert_eq!(stored.group.seats[0].holder.address, site.grpc);
 
     fs::remove_dir_all(site.folder.join("data")).unwrap();
     let output = run(&site.folder, &words("cluster restore before"));

@@ -64,7 +64,8 @@ struct Table {
 impl Table {
     async fn new(size: usize) -> Self {
         let (cluster, mut validators) = start_cluster(size, 1).await;
-        until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+        until(cluster.supers()[0], "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(()))
+            .await;
         let policies = Slot::ALL.into_iter().map(|slot| (slot, source(slot, 0))).collect();
         Self { cluster, validator: validators.remove(0), size, policies, edits: 0, builds: 0, approver: None }
     }
@@ -212,8 +213,8 @@ impl Table {
 
     /// Lets rounds pass, so that the present candidates are displaced before later ones.
     async fn age_candidates(&self) {
-        let last = group(self.first()).read(|state| state.meta.settled.plus(3));
-        until(self.first(), "more rounds", |state| (state.meta.settled >= last).then_some(())).await;
+        let last = group(self.first()).read(|state| state.rounds.settled.plus(3));
+        until(self.first(), "more rounds", |state| (state.rounds.settled >= last).then_some(())).await;
     }
 
     /// Reloads a file with another signing policy, after which exactly the `expected` policies must wait. A delayed

@@ -41,7 +41,7 @@ async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
 
     // A node that has stored all batches up to the last one has every record.
     let leader = cluster.leader().await;
-    let ordered = leader.read(|state| state.meta.records.sequence);
+    let ordered = leader.read(|state| state.records.counters.sequence);
     assert_eq!(ordered, all.len() as u64 + 1);
     let store = wait_for_value(part(&steady).sync).await.stores().clone();
     assert_eq!(store.totals().unwrap().records, ordered);

@@ -139,7 +139,7 @@ async fn followers_attach_and_are_paid_by_policies_from_the_first_round_on() {
     assert_no_strikes(&super_1, &followers).await;
     until(&super_1, "three streams", |_| (part.streams.count() == 3).then_some(())).await;
 
-    let settled = group(&super_1).read(|state| state.meta.settled);
+    let settled = group(&super_1).read(|state| state.rounds.settled);
     let mut order = part.order.clone();
     let order = timeout(HANG, order.wait_for(|order| order.round > settled)).await.unwrap().unwrap().clone();
     assert_eq!(order.nodes.len(), 3, "the order of a settled round is public");
@@ -151,7 +151,7 @@ async fn followers_attach_and_are_paid_by_policies_from_the_first_round_on() {
     }
 
     end(followers).await;
-    until(&super_1, "the goodbyes of all followers", |state| state.queue.is_empty().then_some(())).await;
+    until(&super_1, "the goodbyes of all followers", |state| state.members.queue.is_empty().then_some(())).await;
     super_1.stop().await.unwrap();
 }
 
@@ -167,22 +167,23 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
 
     let (cluster, before, term, balances) = group(&super_1).read(|state| {
         let earned: Vec<_> = state.members.iter().map(|(node, member)| (*node, member.hot.earned)).collect();
-        (state.meta.cluster.clone(), state.meta.settled, state.meta.term, earned)
+        (state.group.cluster.clone(), state.rounds.settled, state.group.term, earned)
     });
     super_1.kill().await;
 
     let super_1 = lab.start_with(config).await.unwrap();
     group(&super_1).read(|state| {
-        assert_eq!(state.meta.cluster, cluster, "the same cluster incarnation");
-        assert!(state.meta.settled >= before);
+        assert_eq!(state.group.cluster, cluster, "the same cluster incarnation");
+        assert!(state.rounds.settled >= before);
         for (node, earned) in &balances {
             assert!(state.members[node].hot.earned >= *earned);
         }
     });
 
-    let settled = group(&super_1).read(|state| state.meta.settled);
+    let settled = group(&super_1).read(|state| state.rounds.settled);
     let context = super_1.context();
-    until(&super_1, "four rounds after the start", |state| (state.meta.settled >= settled.plus(4)).then_some(())).await;
+    until(&super_1, "four rounds after the start", |state| (state.rounds.settled >= settled.plus(4)).then_some(()))
+        .await;
 
     // Rounds begin with the start, so `settled` may already include the interrupted one.
     let record = |round| context.part::<SuperPart>().unwrap().store.round(RoundId(round)).unwrap().unwrap();
@@ -236,7 +237,7 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
         let member = &state.members[&node];
         let last = member.profile.claim.as_ref().unwrap();
         assert!(last.sequence >= last_paid, "{} {last_paid}", last.sequence);
-        assert_eq!(state.wallets[&node].balance, member.hot.claimed, "each point was paid once");
+        assert_eq!(state.ledger.wallets[&node].balance, member.hot.claimed, "each point was paid once");
         assert_eq!(state.sum(), 0);
     });
 
@@ -265,7 +266,7 @@ async fn a_policy_change_applies_from_a_round_boundary() {
     let (_, outcome) = reload.slots.iter().find(|(slot, _)| *slot == Slot::Reward).unwrap();
     let ProposalResult::Scheduled(Scheduled { policy, first_round, .. }) = outcome else { panic!("{outcome:?}") };
     assert_ne!(*policy, before);
-    until(&super_1, "the round after the boundary", |state| (state.meta.settled > *first_round).then_some(())).await;
+    until(&super_1, "the round after the boundary", |state| (state.rounds.settled > *first_round).then_some(())).await;
 
     let decided = |round: RoundId| {
         let record = part.store.round(round).unwrap().unwrap();
@@ -308,7 +309,7 @@ async fn a_policy_change_drops_no_stream() {
 
     let store = &context.part::<SuperPart>().unwrap().store;
     let is_suspect = |round| store.round(RoundId(round)).unwrap().unwrap().guard_result.is_suspect();
-    let settled = || group(&super_1).read(|state| state.meta.settled.0);
+    let settled = || group(&super_1).read(|state| state.rounds.settled.0);
 
     // Followers also reconnect after a pause of this process, which makes a round suspect. The test then tries again.
     let change_until_undisturbed = async {
@@ -318,14 +319,14 @@ async fn a_policy_change_drops_no_stream() {
             let outcome =
                 swap(&super_1, Slot::Reward, &super::kit::config_file::source(Slot::Reward, number)).await.unwrap();
             let ProposalResult::Scheduled(Scheduled { first_round, .. }) = outcome else { panic!("{outcome:?}") };
-            until(&super_1, "the round after the boundary", |state| (state.meta.settled > first_round).then_some(()))
+            until(&super_1, "the round after the boundary", |state| (state.rounds.settled > first_round).then_some(()))
                 .await;
             if opened_ms() == before {
                 break;
             }
 
             let end = settled() + 2;
-            until(&super_1, "the round of a pause", |state| (state.meta.settled.0 >= end).then_some(())).await;
+            until(&super_1, "the round of a pause", |state| (state.rounds.settled.0 >= end).then_some(())).await;
             assert!((from..=end).any(is_suspect), "change {number} has dropped a stream");
         }
     };
@@ -357,7 +358,7 @@ async fn a_policy_that_keeps_failing_stays_until_it_is_rolled_back() {
 
     let context = super_1.context();
     let store = &context.part::<SuperPart>().unwrap().store;
-    let settled = group(&super_1).read(|state| state.meta.settled);
+    let settled = group(&super_1).read(|state| state.rounds.settled);
     let failed: Vec<RoundId> = (first_round.0..=settled.0)
         .map(RoundId)
         .filter(|round| {
@@ -381,7 +382,7 @@ async fn a_pause_of_the_whole_process_causes_no_strikes() {
     let super_1 = lab.start().await;
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
-    let before = group(&super_1).read(|state| state.meta.settled);
+    let before = group(&super_1).read(|state| state.rounds.settled);
 
     // All worker threads sleep for more than two rounds, as if the process had received SIGSTOP.
     let pause = Duration::from_millis(lab.settings.interval_ms * 5 / 2);
@@ -390,7 +391,7 @@ async fn a_pause_of_the_whole_process_causes_no_strikes() {
         pause.await.unwrap();
     }
 
-    until(&super_1, "rounds after the pause", |state| (state.meta.settled >= before.plus(5)).then_some(())).await;
+    until(&super_1, "rounds after the pause", |state| (state.rounds.settled >= before.plus(5)).then_some(())).await;
     assert_no_strikes(&super_1, &followers).await;
 
     end(followers).await;

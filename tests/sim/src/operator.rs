@@ -81,13 +81,13 @@ impl World {
     /// After faults have stopped, a remaining loss of members is real, so the operator accepts it.
     fn accept_losses(&mut self) {
         let now_us = self.now_us;
-        let needs_accept = u64::from(self.oracle.state.meta.suspect_rounds) >= self.plan.settings.suspect_rounds;
+        let needs_accept = u64::from(self.oracle.state.rounds.suspect_rounds) >= self.plan.settings.suspect_rounds;
         let is_due =
             now_us > self.plan.faults_end_us + 15 * self.interval_us && now_us > self.operator.accepted_us + 5 * S;
         let Some(leader) = self.leader().filter(|_| needs_accept && is_due) else { return };
         self.operator.accepted_us = now_us;
         self.count("losses accepted");
-        let accept = testing::operate(Operation::AcceptRound, "", self.oracle.state.meta.stamp_ms);
+        let accept = testing::operate(Operation::AcceptRound, "", self.oracle.state.clock.stamp_ms);
         self.propose(leader, Payload::Command(accept));
     }
 

@@ -23,7 +23,7 @@ impl World {
             let at = self.random.index(self.followers.len());
             self.request_address(at);
         }
-        let closed = self.oracle.state.payouts.len() as u64;
+        let closed = self.oracle.state.ledger.payouts.len() as u64;
         if self.now_us >= (closed + 1) * PERIOD_US {
             self.close_period(closed);
         }

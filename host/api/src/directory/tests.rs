@@ -8,10 +8,10 @@ const GENESIS: Genesis = Genesis([7; 16]);
 /// A state with this number of sets of one key each.
 fn state_with(sets: u64, limits: SetLimits) -> State {
     let mut state = State::default();
-    state.meta.cluster = ClusterId { id: "lab".into(), genesis: GENESIS };
-    state.validators.version = sets;
-    state.validators.sets = (1..=sets).map(|version| (version, vec![NodeId([9; 32])])).collect();
-    state.validators.limits = Some(limits);
+    state.group.for_test().cluster = ClusterId { id: "lab".into(), genesis: GENESIS };
+    state.records.for_test().validators.version = sets;
+    state.records.for_test().validators.sets = (1..=sets).map(|version| (version, vec![NodeId([9; 32])])).collect();
+    state.records.for_test().validators.limits = Some(limits);
     state
 }
 
@@ -40,7 +40,7 @@ fn the_largest_directories_fit_the_limit_of_released_nodes() {
     for mut state in states {
         let numbers = (0..RECORD_RANGES as u64).map(|range| 1_000_000_000 + 2 * range);
         let sealed = numbers.map(|number| (Genesis([1; 16]), number..=number)).collect();
-        state.validators.past = Some(PastRecords { sealed, ..PastRecords::default() });
+        state.records.for_test().validators.past = Some(PastRecords { sealed, ..PastRecords::default() });
 
         // The envelope has the payload in base64, and a signature.
         let payload = serde_json::to_vec(&Directory::of(&state, u64::MAX)).unwrap();

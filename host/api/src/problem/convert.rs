@@ -12,6 +12,7 @@ use wire::rejection::{RecordRejection, RejectionCode};
 use super::{Code, Problem};
 use crate::action::ActionKind;
 use crate::hint;
+use crate::sentences::{self, Sentence as _};
 use crate::text::format_utc;
 use crate::view::lost_history_hint;
 
@@ -126,7 +127,7 @@ impl From<Rejection> for Problem {
             }
             Rejection::Full { what } => Self::new(Code::Full, format!("no capacity left in {what}")),
             Rejection::SlowDown => Self::of(Code::SlowDown),
-            Rejection::Malformed { what } => Self::new(Code::Malformed, what),
+            Rejection::Malformed { what, cure } => Self::new(Code::Malformed, sentences::malformed(&what, cure)),
             Rejection::Overclaim { penalty, earned } => {
                 let detail = format!("nothing is paid; the penalty is {penalty}, {earned} earned points are left");
                 Self::new(Code::Overclaim, detail).with("penalty", penalty.0).with("earned", earned.0)
@@ -297,7 +298,8 @@ impl From<PayoutError> for Problem {
             PayoutError::AfterMissing => Self::new(Code::AfterMissing, detail),
             PayoutError::AfterUnknown(_) => Self::new(Code::AfterUnknown, detail),
             PayoutError::AfterOutdated { .. } => Self::new(Code::AfterOutdated, detail),
-            PayoutError::Price(AmountError::TooPrecise(decimals)) => {
+            PayoutError::Price(error @ AmountError::TooPrecise(decimals)) => {
+                let detail = format!("the price: {}", error.sentence());
                 Self::new(Code::BadJson, detail).hint(hint!["set ", ActionKind::Decimals.of([decimals]), " or more"])
             }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),

@@ -88,7 +88,7 @@ impl ApproversView {
             next_version: state.next_approvers_version(),
             require: approvers.iter().flat_map(|it| it.scopes()).map(|scope| scope.name().into()).collect(),
             requests: state
-                .change_requests(state.meta.stamp_ms)
+                .change_requests(state.clock.stamp_ms)
                 .filter_map(|request| ChangeRequestView::of(request, state))
                 .collect(),
         }

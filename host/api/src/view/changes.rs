@@ -133,8 +133,8 @@ struct KnownNode {
 impl KnownNode {
     fn read(key: &NodeId, state: &State) -> Option<Self> {
         let latest_key = state.latest_key(key);
-        let validator = state.validators.get(&latest_key);
-        let is_super = state.meta.seats.iter().any(|row| row.holder.node == latest_key);
+        let validator = state.records.validators.get(&latest_key);
+        let is_super = state.group.seats.iter().any(|row| row.holder.node == latest_key);
         if !is_super && validator.is_none() && !state.members.contains_key(&latest_key) {
             return None;
         }
@@ -158,7 +158,7 @@ impl ChangeContext {
             }
         }
 
-        Self { settings: state.meta.settings.clone(), nodes, policies }
+        Self { settings: state.settings.active.clone(), nodes, policies }
     }
 
     /// The keys that a change names.

@@ -137,9 +137,9 @@ impl MemberChecks {
     /// A member's spot check, unless a round has a later result.
     pub fn of_spot_check(node: &NodeId, state: &State) -> Option<Self> {
         let spot = state.latest_spot_check(state.members.get(node)?)?;
-        let round = (state.meta.settled, state.check_mode(), false);
+        let round = (state.rounds.settled, state.check_mode(), false);
         let checks = Self::in_state(round, &[(spot.seat, spot.result)], Some(spot.policy), state);
-        Some(Self { spot_ms: Some(spot.time_ms.min(state.meta.stamp_ms)), ..checks })
+        Some(Self { spot_ms: Some(spot.time_ms.min(state.clock.stamp_ms)), ..checks })
     }
 
     /// The checks of the member at a position of a report. `state` must have the supers and the policies of that round.
@@ -156,7 +156,7 @@ impl MemberChecks {
     ) -> Self {
         let policy = policy.and_then(|policy| state.policies.get(&policy));
         let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
-        let name = |seat| name_of(state, &state.meta.seats.iter().find(|row| row.seat == seat)?.holder.node);
+        let name = |seat| name_of(state, &state.group.seats.iter().find(|row| row.seat == seat)?.holder.node);
         Self::of(round, results, name, reasons)
     }
 

@@ -104,7 +104,7 @@ impl Difference {
 
     /// What changes if a policy replaces the active one of a slot.
     pub fn to_active(slot: Slot, policy: PolicyParts<'_>, state: &State) -> Vec<Self> {
-        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), &state.meta.settings)
+        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), &state.settings.active)
     }
 
     /// What changes if `new` replaces `old`. `None` is a slot without a policy.

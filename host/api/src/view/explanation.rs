@@ -119,9 +119,9 @@ impl RoundExcuse {
         Self {
             kind: kind.into(),
             reason: kind.reason().into(),
-            end: kind.end().into(),
+            end: crate::sentences::excuse_end(kind).into(),
             until_round: until.map(|round| round.0),
-            until_ms: until.filter(|round| *round > state.meta.settled).map(|round| state.round_end_ms(round)),
+            until_ms: until.filter(|round| *round > state.rounds.settled).map(|round| state.round_end_ms(round)),
         }
     }
 

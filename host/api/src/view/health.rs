@@ -83,7 +83,7 @@ impl MembersByActivity {
         }
 
         let condition = state.facts_of(member).condition;
-        if state.is_active(node, member, condition, state.meta.settled_ms) {
+        if state.is_active(node, member, condition, state.rounds.settled_ms) {
             self.active.add(condition, 1);
             self.up_in_window += u64::from(condition == Condition::Up && state.expects_maintenance(member, 1));
         } else {

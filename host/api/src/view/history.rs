@@ -233,7 +233,7 @@ impl RoundMember {
     /// The member at a position of the round's columns; `None` if there is none.
     pub fn at(record: &RoundRecord, at: usize, checks: Option<MemberChecks>, state: &State) -> Option<Self> {
         let number = record.members.get(at)?;
-        let node = state.numbers.get(number);
+        let node = state.members.numbers.get(number);
 
         Some(Self {
             number: number.0,
@@ -322,7 +322,7 @@ impl MoveView {
 /// Estimates the end of the round `until`. The estimate starts from the time of the change, so that later reads return
 /// the same value. Earlier releases did not store the length of the rounds.
 fn until_ms(moved: &Move, until: RoundId, state: &State) -> u64 {
-    let interval_ms = moved.interval_ms.unwrap_or(state.meta.settings.interval_ms);
+    let interval_ms = moved.interval_ms.unwrap_or(state.settings.active.interval_ms);
     moved.now_ms.saturating_add(until.since(moved.round).saturating_mul(interval_ms))
 }
 
@@ -344,7 +344,7 @@ impl BanView {
     pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
         let member = state.members.get(&state.latest_key(&moved.node));
         let member = member.filter(|member| member.has_ban_of(moved));
-        let ban = member.and_then(|member| member.imposed_ban(state.meta.settled));
+        let ban = member.and_then(|member| member.imposed_ban(state.rounds.settled));
 
         // The cause of the ban stays, but its cure is done.
         let returned = member.and_then(|member| Cause::of_return(member, state));

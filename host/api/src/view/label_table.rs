@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{SkippedRows, non_empty};
+use crate::sentences::Sentence;
 use crate::typed::Typed;
 
 /// Labels for many members.
@@ -133,7 +134,7 @@ impl LabelsSet {
             notes: plan
                 .notes
                 .iter()
-                .map(ToString::to_string)
+                .map(Sentence::sentence)
                 .chain(state.values_lost_by_changes(&plan.changes).map(|lost| lost.to_string()))
                 .collect(),
             ..Self::default()

@@ -89,7 +89,7 @@ impl AccountView {
     /// The balances of a key; `None` if the cluster does not know the key.
     pub fn of(key: &NodeId, state: &State) -> Option<Self> {
         let member = state.members.get(key);
-        let wallet = state.wallets.get(key);
+        let wallet = state.ledger.wallets.get(key);
         if member.is_none() && wallet.is_none() {
             return None;
         }
@@ -122,7 +122,7 @@ impl AccountView {
             name: None,
             earned: None,
             wallet: None,
-            balance: Some(state.meta.treasury.0),
+            balance: Some(state.ledger.treasury.0),
             claimed: None,
             claimed_to_wallets: None,
             paid_out: None,

@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 
 use super::label_table::LabelValue;
 use super::{ListLabelChange, non_empty};
+use crate::sentences::Sentence;
 use crate::typed::Typed;
 
 /// The lists of a network.
@@ -231,13 +232,13 @@ pub struct SkippedRows {
 
 impl SkippedRows {
     /// Groups rows by their reasons.
-    pub fn all_of<S: Ord + ToString>(skipped: &[(usize, S)], code: impl Fn(&S) -> &'static str) -> Vec<Self> {
+    pub fn all_of<S: Ord + Sentence>(skipped: &[(usize, S)], code: impl Fn(&S) -> &'static str) -> Vec<Self> {
         let mut groups = BTreeMap::<&S, Vec<u64>>::new();
         skipped.iter().for_each(|(at, skip)| groups.entry(skip).or_default().push(*at as u64));
 
         let view = |(skip, rows): (&S, Vec<u64>)| Self {
             reason: code(skip).into(),
-            text: skip.to_string(),
+            text: skip.sentence(),
             count: rows.len() as u64,
             rows,
         };

@@ -122,17 +122,17 @@ impl NodeDetail {
         let reason = non_empty(&profile.reason);
         let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
 
-        let ban = member.imposed_ban(state.meta.settled).map(|ban| BanNow {
+        let ban = member.imposed_ban(state.rounds.settled).map(|ban| BanNow {
             until_round: ban.until.0,
             until_ms: estimated_ms(ban.until, state),
             reason: reason.clone(),
             over: ban.is_over,
-            missing: member.is_missing_despite_ban(&state.meta),
+            missing: member.is_missing_despite_ban(state),
         });
         let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint(member));
 
         let diagnosis = Diagnosis::of(node, member, observation.into(), state);
-        let outage = member.lasting_outage().map(|it| OutageView::diagnosed(it, &diagnosis, state.meta.settled_ms));
+        let outage = member.lasting_outage().map(|it| OutageView::diagnosed(it, &diagnosis, state.rounds.settled_ms));
 
         Self {
             node: NodeView::of(node, member, observation, state),

@@ -130,7 +130,7 @@ impl GroupTally {
         let outage = member.lasting_outage().filter(|_| condition != Condition::Up);
         let start = outage.map(|outage| OutageStart { from_ms: outage.from_ms, round: outage.round.0 });
         self.outages.extend(start);
-        if !is_banned_by_operator && state.is_active(node, member, condition, state.meta.settled_ms) {
+        if !is_banned_by_operator && state.is_active(node, member, condition, state.rounds.settled_ms) {
             self.expected += 1;
             self.confirmed.extend(start.filter(|_| member.confirmed_outage().is_some()));
             self.banned +=
@@ -172,7 +172,7 @@ pub struct GroupTallies {
 impl GroupTallies {
     /// The key of the label that defines the groups; `None` if the operator has chosen none.
     pub fn label(state: &State) -> Option<&str> {
-        state.meta.page.as_ref().map(|page| page.group_by.as_str()).filter(|key| !key.is_empty())
+        state.settings.page.as_ref().map(|page| page.group_by.as_str()).filter(|key| !key.is_empty())
     }
 
     /// Counts all members at once.
@@ -208,8 +208,8 @@ impl GroupTallies {
 /// ban, so that lifting many bans is no outage either. A policy's ban looks the same once an operator has lifted it, so
 /// those rounds are limited.
 fn is_banned_by_operator(member: &Member, condition: Condition, state: &State) -> bool {
-    let return_ms = state.meta.settings.interval_ms.saturating_mul(RETURN_ROUNDS);
-    let is_recent = |changed_ms: u64| state.meta.settled_ms.saturating_sub(changed_ms) <= return_ms;
+    let return_ms = state.settings.active.interval_ms.saturating_mul(RETURN_ROUNDS);
+    let is_recent = |changed_ms: u64| state.rounds.settled_ms.saturating_sub(changed_ms) <= return_ms;
     let is_unobserved = state.facts_of(member).observation == Observation::Unobserved;
     let is_returning = (condition == Condition::Out || is_unobserved)
         && member.profile.restriction_changed_ms.is_some_and(is_recent)

@@ -183,13 +183,13 @@ pub struct NodeView {
 
 /// Estimates when a round was or will be settled, ms since 1970; rounds can be late.
 pub(super) fn estimated_ms(round: RoundId, state: &State) -> u64 {
-    let rounds_ago = state.meta.settled.since(round);
-    let ago_ms = rounds_ago.saturating_mul(state.meta.settings.interval_ms);
-    if rounds_ago == 0 { state.round_end_ms(round) } else { state.meta.settled_ms.saturating_sub(ago_ms) }
+    let rounds_ago = state.rounds.settled.since(round);
+    let ago_ms = rounds_ago.saturating_mul(state.settings.active.interval_ms);
+    if rounds_ago == 0 { state.round_end_ms(round) } else { state.rounds.settled_ms.saturating_sub(ago_ms) }
 }
 
 /// The points by which members are ranked. A claim does not lower them.
-pub const fn points_of(member: &Member) -> i64 {
+pub fn points_of(member: &Member) -> i64 {
     member.hot.earned.0.saturating_add(member.hot.claimed.0)
 }
 
@@ -219,8 +219,8 @@ impl NodeView {
             version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.into()),
-            banned: member.is_banned(state.meta.settled),
-            ban_ended: member.ban(state.meta.settled).is_some_and(|ban| ban.is_over),
+            banned: member.is_banned(state.rounds.settled),
+            ban_ended: member.ban(state.rounds.settled).is_some_and(|ban| ban.is_over),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
@@ -271,7 +271,7 @@ pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &St
 
     let round = match member.profile.without_service_since {
         None => member.hot.last_up,
-        Some(_) if member.has_answered() => state.meta.settled,
+        Some(_) if member.has_answered() => state.rounds.settled,
         // It answered until it left the queue, although its checks failed.
         Some(_) => member.hot.left_at,
     };

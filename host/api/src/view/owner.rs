@@ -48,7 +48,7 @@ impl MaintenanceWindow {
     }
 
     fn of((window, reason): (Window, Option<&str>), now_ms: u64, state: &State) -> Self {
-        Self { reason: reason.map(Into::into), ..Self::new(window, now_ms, window.is_active(&state.meta, now_ms)) }
+        Self { reason: reason.map(Into::into), ..Self::new(window, now_ms, window.is_active(&state.clock, now_ms)) }
     }
 
     /// Converts a window on a node that has no state of the cluster.
@@ -75,7 +75,7 @@ impl MaintenanceWindow {
 
     /// A member's active window that ends last, or else its next one.
     pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
-        member.next_window(&state.meta, now_ms).map(|window| Self::of(window, now_ms, state))
+        member.next_window(state, now_ms).map(|window| Self::of(window, now_ms, state))
     }
 }
 
@@ -98,8 +98,8 @@ pub struct MaintenanceView {
 impl MaintenanceView {
     /// Describes a member's maintenance at a time.
     pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
-        let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(&state.meta, now_ms));
-        let quota_ms = state.meta.settings.maintenance_quota_ms();
+        let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(state, now_ms));
+        let quota_ms = state.settings.active.maintenance_quota_ms();
 
         let all = member.all_windows().into_iter();
         let counted = all.filter(|(window, reason)| reason.is_some() || windows.contains(window));

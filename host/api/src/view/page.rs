@@ -51,7 +51,7 @@ pub struct PageBody {
 impl PageView {
     /// Reads the page from the state.
     pub fn of(state: &State) -> Self {
-        state.meta.page.as_ref().map_or_else(Self::default, |page| Self {
+        state.settings.page.as_ref().map_or_else(Self::default, |page| Self {
             title: non_empty(&page.title),
             text: non_empty(&page.text),
             notice: non_empty(&page.notice),

@@ -103,7 +103,7 @@ impl PoliciesView {
             check: SlotView::of(Slot::Check, state, rounds),
         };
 
-        let uploads = state.uploads.iter().map(|(component, (size, received))| UploadView {
+        let uploads = state.policies.uploads.iter().map(|(component, (size, received))| UploadView {
             component: component.into(),
             bytes: u64::from(*size),
             received_bytes: received.len() as u64,
@@ -233,7 +233,7 @@ impl ReplicaView {
 /// The policy's readiness on every super.
 pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
     let mut views = Vec::new();
-    for seat in &state.meta.seats {
+    for seat in &state.group.seats {
         let is_ready = row.ready_seats.contains(&seat.seat);
         let failure = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat);
         views.push(ReplicaView {
@@ -253,7 +253,7 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
     }
 
     let mut views = Vec::new();
-    for validator in &state.validators.set {
+    for validator in &state.records.validators.set {
         let is_ready = row.ready_validators.contains(&validator.node);
         let failure = row.unready_validators.iter().find(|(unready, _)| *unready == validator.node);
         views.push(ReplicaView {
@@ -395,7 +395,7 @@ impl PolicyView {
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),
-            about: PolicyAbout::of(row.into(), &state.meta.settings),
+            about: PolicyAbout::of(row.into(), &state.settings.active),
             diff: Difference::to_active(row.slot, row.into(), state),
         }
     }

@@ -264,8 +264,8 @@ pub struct RecordFeeView {
 
 impl RecordFeeView {
     /// The active fee.
-    pub const fn of(state: &kernel::State) -> Self {
-        let RecordFee { each, per_kib } = RecordFee::of(&state.meta.tariff);
+    pub fn of(state: &kernel::State) -> Self {
+        let RecordFee { each, per_kib } = RecordFee::of(&state.policies.tariff);
         Self { each, per_kib }
     }
 

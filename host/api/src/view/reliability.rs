@@ -239,7 +239,7 @@ impl ReliabilityView {
         let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
         let uptime = periods.zip(figures).map(|((period, start_ms), (uptime, median))| UptimeView {
             period: period.into(),
-            length_ms: state.meta.settled_ms.saturating_sub(start_ms),
+            length_ms: state.rounds.settled_ms.saturating_sub(start_ms),
             rounds_up: state.rounds_of_weight(uptime.up),
             rounds_down: state.rounds_of_weight(uptime.down),
             percent: uptime.millionths().map(Percent),

@@ -71,7 +71,7 @@ impl MissingRoundsView {
     fn of(missing: &MissingRounds, state: &State) -> Self {
         Self {
             node: missing.validator.into(),
-            name: state.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
+            name: state.records.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
             checked_round: missing.checked.0,
             settled_round: missing.settled.0,
             time_ms: missing.time_ms,

@@ -50,7 +50,7 @@ impl ValueInUse {
         let mut all = Vec::new();
 
         // 0 asks for the least quorum, and without validators there is none.
-        let validators = state.validators.set.len();
+        let validators = state.records.validators.set.len();
         if settings.quorum > 0 && validators > 0 {
             let used = state.quorum_with(settings.quorum) as u64;
             let why = format!("a quorum is more than two thirds of the validators, and at most all {validators}");
@@ -114,15 +114,15 @@ impl SettingsView {
 
     /// Reads the settings from the state.
     pub fn of(state: &State) -> Self {
-        let active = &state.meta.settings;
+        let active = &state.settings.active;
         let settings = values(active);
-        let next = state.meta.settings_next.as_ref().map(|(round, next)| {
+        let next = state.settings.next.as_ref().map(|(round, next)| {
             let mut changed = values(next);
             changed.retain(|key, value| settings.get(key) != Some(value));
             SettingsNext { round: round.0, settings: changed, diff: Difference::of_settings(active, next) }
         });
 
-        let versions = state.meta.versions_next.as_ref();
+        let versions = state.settings.versions_next.as_ref();
         let next_versions =
             versions.map(|(round, range)| VersionsNext { round: round.0, accept_versions: range.to_string() });
 
@@ -131,7 +131,7 @@ impl SettingsView {
         let readable = Settings::KEYS.iter().filter_map(in_words).collect();
 
         let in_use = ValueInUse::all_of(active, state);
-        Self { version: state.meta.settings_version, settings, readable, in_use, next, next_versions }
+        Self { version: state.settings.version, settings, readable, in_use, next, next_versions }
     }
 }
 

@@ -63,7 +63,7 @@ impl NodeState {
         // After the last round of a ban, the standing stays `banned` until the member connects again. A listed member is
         // still checked during its ban, and its failure matters more.
         let is_failing = member.hot.serves_ban && cluster.facts_of(member).condition != Condition::Up;
-        if member.is_banned(cluster.meta.settled) && !is_failing {
+        if member.is_banned(cluster.rounds.settled) && !is_failing {
             return Self::Banned;
         }
         if matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated) {
@@ -90,7 +90,7 @@ impl NodeState {
     pub fn counted(node: &NodeId, member: &Member, cluster: &State) -> Self {
         let state = Self::of(node, member, cluster);
         let is_final = matches!(state, Self::Expelled | Self::Retired);
-        if member.is_banned(cluster.meta.settled) && !is_final { Self::Banned } else { state }
+        if member.is_banned(cluster.rounds.settled) && !is_final { Self::Banned } else { state }
     }
 
     /// The state for which a super refuses a follower; `None` if the refusal has another reason.
@@ -173,7 +173,7 @@ impl StateFilter {
                     && NodeState::of(node, member, cluster) != NodeState::Up
                     && cluster.may_return(node, member)
             }
-            Self::Is(NodeState::Banned) => member.is_banned(cluster.meta.settled),
+            Self::Is(NodeState::Banned) => member.is_banned(cluster.rounds.settled),
             Self::Is(wanted) => NodeState::of(node, member, cluster) == wanted,
         }
     }

@@ -184,7 +184,7 @@ impl MemberCounts {
             return "retired";
         }
 
-        let count = if member.is_banned(state.meta.settled) {
+        let count = if member.is_banned(state.rounds.settled) {
             &mut self.banned
         } else {
             match (member.hot.queue_state, member.hot.presence) {
@@ -198,6 +198,6 @@ impl MemberCounts {
         };
         *count += 1;
 
-        member.standing_in_force(state.meta.settled).name()
+        member.standing_in_force(state.rounds.settled).name()
     }
 }

@@ -55,7 +55,7 @@ impl Tally {
                 "suspect     {rounds} suspect rounds in a row, up to round {round}: if the nodes are really gone, type `accept rounds`"
             )],
             ClusterEvent::Leader { term, leader, .. } => {
-                let seat = state.meta.seats.iter().find(|row| row.holder.node == *leader);
+                let seat = state.group.seats.iter().find(|row| row.holder.node == *leader);
                 let name = seat.map(|row| row.holder.name.clone()).filter(|name| !name.is_empty());
                 vec![format!("leader      {} is the leader in term {term}", name.unwrap_or_else(|| leader.short()))]
             }
@@ -75,7 +75,7 @@ impl Tally {
             }
             ClusterEvent::Validators { version } => vec![format!(
                 "validators  set {version}: {}, quorum {}",
-                pluralize(&state.validators.set.len(), "validator", "validators"),
+                pluralize(&state.records.validators.set.len(), "validator", "validators"),
                 state.quorum()
             )],
             ClusterEvent::Owner { node, now_ms, change } => {
@@ -103,7 +103,7 @@ impl Tally {
         };
         let refused = if refused > 0 { format!(", {refused} of them refused") } else { String::new() };
         let signers = sealed.signatures.len();
-        let set = pluralize(&state.validators.set.len(), "validator", "validators");
+        let set = pluralize(&state.records.validators.set.len(), "validator", "validators");
         vec![format!("record      {sequences} sealed by {signers} of {set}{refused}")]
     }
 

@@ -35,7 +35,7 @@ impl Cluster {
         let grpc = self.super_1.grpc_address().unwrap();
         let address =
             PeerAddress { key: Some(self.super_1.context().node), host: grpc.ip().to_string(), port: grpc.port() };
-        let cluster = self.group.read(|state| state.meta.cluster.clone());
+        let cluster = self.group.read(|state| state.group.cluster.clone());
         JoinToken { role, cluster, supers: vec![address], secret, expires_ms: None }
     }
 
@@ -77,7 +77,7 @@ async fn the_program_joins_earns_and_claims() {
     cluster.wait_until(|state| has_earned(state, &key)).await;
 
     run_ok(dir.path(), &format!("claim --yes --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
-    assert_eq!(cluster.group.read(|state| state.wallets.get(&key).unwrap().balance.0), 1);
+    assert_eq!(cluster.group.read(|state| state.ledger.wallets.get(&key).unwrap().balance.0), 1);
     cluster.super_1.kill().await;
 }
 
@@ -108,7 +108,7 @@ async fn an_embedded_follower_earns_and_says_goodbye() {
     let key = cluster.join(dir.path());
     let service = cluster.wait_until(|state| has_earned(state, &key));
     embed::with_follower(&dir.path().join("mine/node.toml"), service).await.unwrap();
-    cluster.wait_until(|state| !state.queue.contains(&key)).await;
+    cluster.wait_until(|state| !state.members.queue.contains(&key)).await;
     assert_no_strike(&cluster.super_1.rest_address().to_string(), "mine", ..);
     cluster.super_1.kill().await;
 }

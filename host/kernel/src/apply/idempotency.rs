@@ -11,7 +11,7 @@ use crate::base::cbor;
 use crate::base::limits::ANSWERED_REQUESTS;
 use crate::model::access::AnsweredRequest;
 use crate::model::operation_properties::AfterRestore;
-use crate::{Digest, Effects, OperateOnce, Operation, Rejection, Reply, RowWrite, State};
+use crate::{Digest, Effects, OperateOnce, Operation, Rejection, Reply, State};
 
 /// The digest by which a repeated request is recognised: it covers the operation and its reason.
 pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
@@ -21,25 +21,25 @@ pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
 impl State {
     /// The answer that `apply` would repeat for a request; `None` if its key is unused or has expired.
     pub fn first_reply(&self, key: &Digest, request: Digest) -> Result<Option<Reply>, Rejection> {
-        let answered = self.answered_request(key).filter(|answered| !answered.has_expired(self.meta.confirmed_ms()));
+        let answered = self.answered_request(key).filter(|answered| !answered.has_expired(self.clock.confirmed_ms()));
         answered.map(|answered| answered.reply_to(request)).transpose()
     }
 
     /// Applies an operator's decision, unless it was applied before with the same key.
     pub(crate) fn operate_once(&mut self, once: &OperateOnce, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(once.operate.now_ms);
-        self.drop_expired_answers(effects);
+        self.drop_expired_answers();
         if let Some(answered) = self.answered_request(&once.key) {
             return answered.reply_to(once.request);
         }
 
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         let reply = match once.tag {
             Some(tag) => self.operate_if(tag, &once.operate, effects)?,
             None => self.operate(&once.operate, effects)?,
         };
 
-        self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, effects);
+        self.access.drop_answers(|_, count| count >= ANSWERED_REQUESTS);
         let undone_by_restore = once.operate.operation.properties().after_restore == AfterRestore::Undone;
         let answered = AnsweredRequest {
             key: once.key,
@@ -49,8 +49,7 @@ impl State {
             reply: reply.clone(),
             undone_by_restore,
         };
-        effects.writes.push(RowWrite::Answered(effects.index, Some(answered.clone())));
-        self.answered_requests.insert(effects.index, answered);
+        self.access.remember_answer(effects.index, answered);
         Ok(reply)
     }
 }
@@ -92,11 +91,11 @@ mod tests {
         let mut world = world();
         world.operate_once(Digest::of(b"key"), None, set_class(1)).reply.unwrap();
         world.settle(&SimulatedRound::default());
-        assert_eq!(world.state.answered_requests.len(), 1);
+        assert_eq!(world.state.access.answered.len(), 1);
 
         world.now_ms += IDEMPOTENCY_KEY_MS;
         world.settle(&SimulatedRound::default());
-        assert!(world.state.answered_requests.is_empty());
+        assert!(world.state.access.answered.is_empty());
     }
 
     #[test]
@@ -110,7 +109,7 @@ mod tests {
             let once = OperateOnce { key: Digest::of(&number.to_be_bytes()), request, tag: None, operate };
             world.apply_quickly(Command::OperateOnce(Box::new(once))).reply.unwrap();
             let class = world.state.members[&node("A")].profile.class as usize;
-            (world.state.answered_requests.len(), class)
+            (world.state.access.answered.len(), class)
         };
 
         let last = (0..=ANSWERED_REQUESTS).map(&mut send).last();

@@ -11,16 +11,16 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(now_ms);
-        if level > self.meta.level {
-            let from = core::mem::replace(&mut self.meta.level, level);
+        if level > self.settings.level {
+            let from = self.settings.set_level(level);
             if !from.has(Feature::ConfigFileOwner) {
                 // Before that feature, the config file of a group's only super always applied.
-                self.meta.file_owner = self.only_super();
+                self.settings.set_file_owner(self.only_super());
             }
-            self.restart_high_sequences(from, effects);
-            self.upgrade_checks(from, effects);
-            self.upgrade_memory(from, effects);
-            self.upgrade_hold(from, effects);
+            self.restart_high_sequences(from);
+            self.upgrade_checks(from);
+            self.upgrade_memory(from);
+            self.upgrade_hold(from);
             self.begin_paid_lines(from);
             self.begin_tenures(from, effects);
 

@@ -25,7 +25,7 @@ impl State {
 
         self.end_file_edits(operate);
         if let Some(number) = request {
-            self.close_request(number, effects);
+            self.close_request(number);
         }
         Ok(reply)
     }

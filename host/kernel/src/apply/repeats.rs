@@ -64,7 +64,7 @@ impl State {
 
     /// A permit stores only its end, so its validity cannot be compared.
     fn repeats_permit(&self, digest: Digest, has_terms: impl Fn(&Permit) -> bool) -> Result<bool, OtherTerms> {
-        match self.permits(self.meta.stamp_ms).find(|permit| permit.digest == digest) {
+        match self.permits(self.clock.stamp_ms).find(|permit| permit.digest == digest) {
             Some(permit) if has_terms(permit) => Ok(true),
             Some(_) => Err(OtherTerms::Permit(digest)),
             None => Ok(false),
@@ -80,7 +80,7 @@ impl State {
                 let last = member.profile.claim.as_deref()?;
                 claim.request().has_lost_sequence(last.receipts.as_ref()?).then(|| last.sequence.saturating_add(1))
             }),
-            Command::Transfer(transfer) => self.wallets.get(&transfer.from).and_then(|wallet| {
+            Command::Transfer(transfer) => self.ledger.wallets.get(&transfer.from).and_then(|wallet| {
                 let last = wallet.transfer.as_ref()?;
                 transfer.request().has_lost_sequence(last.receipts.as_ref()?).then(|| last.sequence.saturating_add(1))
             }),

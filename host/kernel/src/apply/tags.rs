@@ -17,9 +17,8 @@ use crate::{Digest, Effects, Feature, NodeId, Operate, Operation, Rejection, Rep
 impl State {
     /// The tag of the active and the scheduled settings.
     pub fn settings_tag(&self) -> Digest {
-        let meta = &self.meta;
-        let settings = (&meta.settings_version, &meta.settings, &meta.settings_next);
-        match &meta.versions_next {
+        let settings = (&self.settings.version, &self.settings.active, &self.settings.next);
+        match &self.settings.versions_next {
             Some(versions) => tag(1, &(settings, versions)),
             None => tag(1, &settings),
         }
@@ -29,13 +28,14 @@ impl State {
     pub fn policies_tag(&self) -> Digest {
         // A policy may get its first member or take points at any time, which must not make an operator's request stale.
         let slots: Vec<_> = self
+            .policies
             .slots
             .iter()
             .map(|slot| SlotRow { has_decided: None, large_deductions: None, ..slot.row.clone() })
             .collect();
         let policies: Vec<_> = self.policies.iter().collect();
-        let seats: Vec<_> = self.meta.seats.iter().map(|row| (row.seat, row.holder.node)).collect();
-        match &self.meta.approvers {
+        let seats: Vec<_> = self.group.seats.iter().map(|row| (row.seat, row.holder.node)).collect();
+        match &self.approvals.approvers {
             Some(approvers) => tag(2, &(slots, policies, seats, approvers)),
             None => tag(2, &(slots, policies, seats)),
         }
@@ -47,7 +47,7 @@ impl State {
         let profile = &member.profile;
         let labels = member.labels();
         if self.has(Feature::SafeDefaults) {
-            let ban = member.imposed_ban(self.meta.settled).map(|ban| (ban.until, ban.reason));
+            let ban = member.imposed_ban(self.rounds.settled).map(|ban| (ban.until, ban.reason));
             let is_suspended = member.imposed_standing() == Standing::Suspended;
             let decisions = (ban, is_suspended, member.operator_windows(), profile.approved_endpoint());
             return Some(tag(3, &(node, profile.number, profile.class, labels, decisions)));
@@ -61,12 +61,12 @@ impl State {
     /// The tag of the set of validators, with their names and addresses.
     pub fn validators_tag(&self) -> Digest {
         // Validators with limits give up records all the time, which must not make an operator's request stale.
-        if self.has(Feature::ReturnedRecords) && self.validators.past.is_some() {
-            let mut validators = self.validators.clone();
+        if self.has(Feature::ReturnedRecords) && self.records.validators.past.is_some() {
+            let mut validators = self.records.validators.clone();
             validators.past = None;
             return tag(4, &validators);
         }
-        tag(4, &self.validators)
+        tag(4, &self.records.validators)
     }
 
     /// The tag of a key's admission, expulsion or replacement. A key without any of them has a tag too.
@@ -76,14 +76,14 @@ impl State {
 
     /// The tag of the named operators, and of the join tokens that end with theirs.
     pub fn operators_tag(&self) -> Digest {
-        let permits = self.meta.permits.iter().flatten().filter(|permit| permit.creator.is_some());
+        let permits = self.access.permits.iter().flatten().filter(|permit| permit.creator.is_some());
         let digests: Vec<Digest> = permits.map(|permit| permit.digest).collect();
-        tag(6, &(&self.meta.operators, digests))
+        tag(6, &(&self.access.operators, digests))
     }
 
     /// The tag of the first page's texts.
     pub fn page_tag(&self) -> Digest {
-        tag(7, &self.meta.page)
+        tag(7, &self.settings.page)
     }
 
     /// Whether changes of this data accept a tag at the cluster's feature level.
@@ -124,7 +124,7 @@ impl State {
             Some(_) => self.operate(operate, effects),
             // An unknown member has no tag. `operate` rejects the decision with the reason.
             None if self.target_of(&operate.operation).is_some() => self.operate(operate, effects),
-            None => Err(Rejection::Malformed { what: "the tag: this operation does not accept one".into() }),
+            None => Err(Rejection::malformed("the tag: this operation does not accept one")),
         }
     }
 }

@@ -116,7 +116,7 @@ impl Approvers {
             let is_repeated = earlier.any(|other| other.name == approver.name || other.key == approver.key);
             if !is_name(&approver.name) || is_repeated {
                 let what = "the approvers: each needs its own key, and its own name of at most 32 of a-z, 0-9 and -";
-                return Err(Rejection::Malformed { what: what.into() });
+                return Err(Rejection::malformed(what));
             }
         }
         Ok(())

@@ -131,7 +131,7 @@ mod tests {
         let raise = |level| Command::RaiseLevel(RaiseLevel { level: FeatureLevel(level), now_ms: 0 });
         for (level, expected) in [(2, 2), (1, 2), (2, 2), (3, 3)] {
             world.apply(raise(level)).reply.unwrap();
-            assert_eq!(world.state.meta.level, FeatureLevel(expected));
+            assert_eq!(world.state.settings.level, FeatureLevel(expected));
         }
         assert!(raise(1).is_leader_only(), "no other super may submit it");
     }

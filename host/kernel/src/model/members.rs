@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use super::points::Receipts;
 use super::rounds::Presence;
 use super::standing::{BanTerms, LastBan};
+use crate::base::marks::Marked;
 use crate::{
     Amount, Claimed, Digest, Feature, FeatureLevel, Ip, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
     RoundId, Standing,
@@ -343,19 +344,36 @@ pub struct PendingBan {
     pub reason: u16,
 }
 
+impl Profile {
+    /// Moves all later times back to this one, and returns whether there were any.
+    pub(crate) fn rewind(&mut self, to_ms: u64) -> bool {
+        let objection = self.owner.as_mut().and_then(|owner| owner.objection.as_mut());
+        let answered_ms = objection.and_then(|objection| objection.answer.as_mut()).map(|it| &mut it.time_ms);
+        let returned_ms = self.last_ban.as_mut().map(|ban| &mut ban.end_ms);
+        let times = self.goodbyes.iter_mut().chain(answered_ms).chain(&mut self.restriction_changed_ms);
+
+        let mut has_changed = self.outages.as_mut().is_some_and(|outages| outages.rewind(to_ms));
+        for time_ms in times.chain(returned_ms).chain([&mut self.joined_ms]) {
+            has_changed |= *time_ms > to_ms;
+            *time_ms = to_ms.min(*time_ms);
+        }
+        has_changed
+    }
+}
+
 /// A node that the supers watch, pay and ban: a follower or a listed node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Changes only with some events, such as a join, a claim or a new standing.
     pub profile: SharedProfile,
     /// Changes each round.
-    pub hot: Hot,
+    pub hot: Marked<Hot>,
 }
 
 impl Member {
     /// A new member, out of the queue.
     pub fn new(profile: Profile) -> Self {
-        Self { profile: profile.into(), hot: Hot::default() }
+        Self { profile: profile.into(), hot: Marked::default() }
     }
 
     /// Whether it answered a ping in the last settled round. An enforced check can still make it down or unknown.

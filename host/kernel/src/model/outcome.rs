@@ -23,7 +23,7 @@ mod rejection;
 
 pub use change::{ChangeLogEntry, ChangeSubject, PolicyStep};
 pub use history::{LedgerLine, LineKind, Move, MoveCause, RoundRecord, SlotRecord};
-pub use rejection::Rejection;
+pub use rejection::{Cure, Rejection};
 
 /// All effects of one command.
 #[derive(Clone, Debug, PartialEq)]

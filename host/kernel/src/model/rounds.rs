@@ -10,7 +10,7 @@ use super::members::readings::MISSING;
 use super::members::{ReadingColumns, Reported};
 use super::policies::interface::presence;
 use crate::base::limits::SEATS;
-use crate::{RoundId, Seat, Term};
+use crate::{RoundId, Seat, Super, Term};
 
 mod bits;
 pub mod blame;
@@ -191,7 +191,7 @@ pub struct SeatRow {
     pub seat: Seat,
     /// The super that has this seat.
     #[n(1)]
-    pub holder: crate::Super,
+    pub holder: Super,
     /// Whether the super's partial report of the last settled round arrived in time.
     #[n(2)]
     pub reported: bool,
@@ -209,6 +209,13 @@ pub struct SeatRow {
     #[n(6)]
     #[cbor(default)]
     pub first_base: RoundId,
+}
+
+impl SeatRow {
+    /// The seat of a super that has not reported yet.
+    pub(crate) const fn new(seat: Seat, holder: Super, first_base: RoundId) -> Self {
+        Self { seat, holder, reported: false, open_since_ms: 0, grace_until: RoundId(0), load_rounds: 0, first_base }
+    }
 }
 
 impl SeatRow {

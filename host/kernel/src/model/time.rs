@@ -1,9 +1,9 @@
-//! The corrections of the cluster's time.
+//! The cluster's time and its corrections.
 
 use minicbor::{Decode, Encode};
 
-use crate::base::limits::{LARGE_JUMP_MS, STALE_STAMPS_MS};
-use crate::{LogIndex, Meta};
+use crate::LogIndex;
+use crate::base::limits::LARGE_JUMP_MS;
 
 /// See [`Command::AdjustTime`](crate::Command::AdjustTime).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -82,10 +82,19 @@ pub fn offset_ms(from_ms: u64, to_ms: u64) -> i64 {
     to_ms.checked_signed_diff(from_ms).unwrap_or(if to_ms > from_ms { i64::MAX } else { -i64::MAX })
 }
 
-impl Meta {
+/// The cluster's time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterTime {
+    /// The latest time set by a leader, ms since 1970. Only a rewind decreases it; see [`time`](crate::rules::time).
+    pub stamp_ms: u64,
+    /// `None` until the time is first corrected, as always before `Feature::TimeCorrections`.
+    pub corrections: Option<TimeCorrections>,
+}
+
+impl ClusterTime {
     /// The unconfirmed jumps, oldest first.
     pub fn jumps(&self) -> &[Jump] {
-        self.time.as_ref().map_or(&[], |time| &time.jumps)
+        self.corrections.as_ref().map_or(&[], |time| &time.jumps)
     }
 
     /// The size of the latest unconfirmed jump that an operator should know of, ms.
@@ -94,21 +103,14 @@ impl Meta {
         sizes.rev().find(|size_ms| size_ms.unsigned_abs() >= LARGE_JUMP_MS)
     }
 
-    /// If the supers have a reason to doubt the cluster's time: the offset that may correct it, ms.
-    pub fn suspected_offset_ms(&self) -> Option<i64> {
-        // A single super cannot check its jump forward. A jump back only undoes one.
-        let jump_ms = self.large_jump_ms().filter(|size_ms| self.seats.len() == 1 && *size_ms > 0);
-        self.majority_offset_ms().or(self.clock_offsets_ms().first().copied()).or(jump_ms.map(|size_ms| -size_ms))
-    }
-
     /// See [`ClockOffsets::majority_ms`].
     pub fn majority_offset_ms(&self) -> Option<i64> {
-        self.time.as_ref()?.clocks.majority_ms
+        self.corrections.as_ref()?.clocks.majority_ms
     }
 
     /// See [`ClockOffsets::differing_ms`].
     pub fn clock_offsets_ms(&self) -> &[i64] {
-        self.time.as_ref().map_or(&[], |time| &time.clocks.differing_ms)
+        self.corrections.as_ref().map_or(&[], |time| &time.clocks.differing_ms)
     }
 
     /// The offsets that undo the last jump, the last two, and so on.
@@ -141,19 +143,22 @@ impl Meta {
     /// The time by which a row of history is searched: its own, or the target of a later rewind if that is earlier.
     /// Unlike the rows' own times, these never decrease along the log.
     pub fn ordered_ms(&self, index: LogIndex, time_ms: u64) -> u64 {
-        let next = self.time.iter().flat_map(|time| &time.rewinds).find(|rewind| index < rewind.index);
+        let next = self.corrections.iter().flat_map(|time| &time.rewinds).find(|rewind| index < rewind.index);
         next.map_or(time_ms, |rewind| rewind.to_ms.min(time_ms))
     }
 
     pub(crate) fn last_rewind(&self) -> Option<&Rewind> {
-        self.time.as_ref()?.rewinds.last()
+        self.corrections.as_ref()?.rewinds.last()
     }
 
-    /// Whether a command was stamped before the last rewind, and entered the log after it.
-    pub(crate) fn is_stale_stamp(&self, now_ms: u64) -> bool {
-        self.last_rewind().is_some_and(|rewind| {
-            self.settled_ms < rewind.to_ms.saturating_add(STALE_STAMPS_MS)
-                && now_ms > rewind.to_ms.midpoint(rewind.from_ms)
-        })
+    /// Log index of the last correction of the time; 0 = none.
+    pub fn time_changed_at(&self) -> LogIndex {
+        self.corrections.as_ref().map_or(LogIndex(0), |time| time.changed_at)
+    }
+
+    /// Whether the time has jumped since the state at `index`, in which it was `now_ms`.
+    pub(crate) fn has_jumped_since(&self, index: LogIndex, now_ms: u64) -> bool {
+        let is_forward = index < self.time_changed_at() && self.jumps().last().is_some_and(|jump| now_ms < jump.at_ms);
+        is_forward || self.last_rewind().is_some_and(|rewind| index < rewind.index)
     }
 }

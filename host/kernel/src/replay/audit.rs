@@ -228,7 +228,7 @@ impl Auditor {
     /// because its round may have opened before that state.
     pub fn new(state: State) -> Self {
         Self {
-            trusted_until: if state.is_created() { state.meta.settled.next() } else { RoundId(0) },
+            trusted_until: if state.is_created() { state.rounds.settled.next() } else { RoundId(0) },
             bases: VecDeque::from([Base::of_snapshot(&state)]),
             state,
             announced: None,
@@ -264,7 +264,7 @@ impl Auditor {
     /// # Errors
     /// [`Stop::Difference`] if the command is no settlement of that round.
     pub fn announce(&mut self, index: LogIndex, command: &Command) -> Result<(), Stop> {
-        let round = self.state.meta.settled.next();
+        let round = self.state.rounds.settled.next();
         let Command::Settle(settle) = command else {
             return Err(Difference::new("kind of the command", command.kind(), "settle").at(round, index));
         };
@@ -284,12 +284,12 @@ impl Auditor {
 
     /// Applies the next command of the log.
     pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<Outcome, Stop> {
-        let meta = &self.state.meta;
-        if meta.level > FeatureLevel::NEWEST {
-            return Err(Stop::NewerLevel(meta.level));
+        if self.state.settings.level > FeatureLevel::NEWEST {
+            return Err(Stop::NewerLevel(self.state.settings.level));
         }
-        if index <= meta.applied {
-            let difference = Difference::new("next log index", index, format!("more than {}", meta.applied));
+        if index <= self.state.group.applied {
+            let difference =
+                Difference::new("next log index", index, format!("more than {}", self.state.group.applied));
             return Err(self.at_last_command(difference));
         }
 
@@ -314,7 +314,7 @@ impl Auditor {
         } else if let Command::SealStatement(seal) = command {
             self.check_statement(&seal.signed.statement)?;
         } else if let Some(found) = wrong_verdict {
-            return Err(found.at(self.state.meta.settled.next(), index));
+            return Err(found.at(self.state.rounds.settled.next(), index));
         }
         Ok(outcome)
     }
@@ -369,8 +369,8 @@ impl Auditor {
     fn check_statement(&mut self, sealed: &Statement) -> Result<(), Stop> {
         // The statement's round can be before the state from which this auditor started.
         let Some(derived) = self.statements.iter().find(|derived| derived.round == sealed.round) else { return Ok(()) };
-        if self.state.meta.settled >= self.trusted_until {
-            compare::statement(sealed, derived).map_err(|found| found.at(sealed.round, self.state.meta.applied))?;
+        if self.state.rounds.settled >= self.trusted_until {
+            compare::statement(sealed, derived).map_err(|found| found.at(sealed.round, self.state.group.applied))?;
             self.totals.statements += 1;
         }
         Ok(())
@@ -378,6 +378,6 @@ impl Auditor {
 
     /// Gives a difference the last settled round and the log index of the last applied command.
     fn at_last_command(&self, difference: Box<Difference>) -> Stop {
-        difference.at(self.state.meta.settled, self.state.meta.applied)
+        difference.at(self.state.rounds.settled, self.state.group.applied)
     }
 }

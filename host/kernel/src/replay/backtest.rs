@@ -191,7 +191,7 @@ impl Run {
 fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     let Some(member) = real.members.get(node) else { return Sighting::Down };
     let hot = &member.hot;
-    let settled = real.meta.settled;
+    let settled = real.rounds.settled;
 
     // A hello proves that the member is up, even before its first ping.
     let (settled_at_last_hello, _) = member.profile.hellos;
@@ -210,7 +210,7 @@ fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     }
 
     // A ban explains the absence until the member has had time to return. Any other absent member is down.
-    let is_kept_out_by_ban = member.ban(settled).is_some() && !member.stays_away_after_ban(&real.meta);
+    let is_kept_out_by_ban = member.ban(settled).is_some() && !member.stays_away_after_ban(real);
     if is_kept_out_by_ban { Sighting::InRealBan } else { Sighting::Down }
 }
 

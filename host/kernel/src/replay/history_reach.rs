@@ -77,8 +77,8 @@ impl HistoryDemand {
     /// Takes a time that does not depend on the size of the state.
     pub fn of(state: &State) -> Self {
         Self {
-            settled: state.meta.settled,
-            interval_ms: state.meta.settings.interval_ms,
+            settled: state.rounds.settled,
+            interval_ms: state.settings.active.interval_ms,
             statement_rounds: state.statement_rounds(),
             payout_rounds: payout_rounds(state),
         }
@@ -103,17 +103,17 @@ impl HistoryDemand {
 
 /// The longer of the usual payout period and the open one.
 fn payout_rounds(state: &State) -> Option<u64> {
-    let meta = &state.meta;
-    let settings = &state.meta.settings;
+    let settings = &state.settings.active;
     let assumed = settings.rounds_in_days(ASSUMED_PERIOD_DAYS);
 
-    let newest_first = state.payouts.values().rev();
+    let newest_first = state.ledger.payouts.values().rev();
     let recent = newest_first.clone().zip(newest_first.skip(1)).take(RECENT_PERIODS);
     let usual = recent.map(|(later, earlier)| rounds_between(state, earlier, later)).max().unwrap_or(assumed);
 
     // No limit would be enough for a cluster that has stopped paying.
     let abandoned_after = settings.rounds_in_days(PAYOUT_WAIT_DAYS).max(usual.saturating_mul(2));
-    let open = state.payouts.values().next_back().map(|last| meta.settled.0.saturating_sub(last.round.0));
+    let open =
+        state.ledger.payouts.values().next_back().map(|last| state.rounds.settled.0.saturating_sub(last.round.0));
     match open.filter(|open| *open <= abandoned_after) {
         Some(open) => Some(usual.max(open)),
         None if most_members_expect_payouts(state) => Some(assumed),
@@ -123,12 +123,11 @@ fn payout_rounds(state: &State) -> Option<u64> {
 
 /// The time between two payouts, in rounds of the present length.
 fn rounds_between(state: &State, earlier: &Payout, later: &Payout) -> u64 {
-    let meta = &state.meta;
-    let start_ms = meta.ordered_ms(earlier.index, earlier.time_ms);
-    let end_ms = meta.ordered_ms(later.index, later.time_ms);
+    let start_ms = state.clock.ordered_ms(earlier.index, earlier.time_ms);
+    let end_ms = state.clock.ordered_ms(later.index, later.time_ms);
 
     // The time is too long after an outage or a jump of the clock; the count, if rounds have become longer since.
-    let by_time = end_ms.saturating_sub(start_ms) / meta.settings.interval_ms.max(1);
+    let by_time = end_ms.saturating_sub(start_ms) / state.settings.active.interval_ms.max(1);
     let by_count = later.round.0.saturating_sub(earlier.round.0);
     by_time.min(by_count)
 }

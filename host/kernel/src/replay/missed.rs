@@ -28,7 +28,7 @@ pub struct Missed {
 impl Missed {
     /// Applies the next command of the files to `state`, and counts it if the cluster lacks it.
     pub fn replay(&mut self, state: &mut State, index: LogIndex, command: &Command, cluster: &[LogEnd]) {
-        let next_member = state.meta.next_number;
+        let next_member = state.members.next_number;
         let outcome = state.apply(index, command);
         // `add_recovered` checks the steps of a restore as a whole.
         let is_recovery = matches!(command.operation(), Some(Operation::Recover(_)));
@@ -46,7 +46,7 @@ impl Missed {
             self.owner_requests += 1;
         } else if let Command::Join(join) = command {
             // Any other node can simply join again.
-            self.invited_members += u64::from(join.invitation.is_some() && state.meta.next_number != next_member);
+            self.invited_members += u64::from(join.invitation.is_some() && state.members.next_number != next_member);
         } else {
             for write in outcome.writes {
                 if let RowWrite::Change(line) = write

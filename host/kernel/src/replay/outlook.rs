@@ -126,7 +126,7 @@ impl State {
     /// Whether a member was down in the last round, and the guard trusted that round. Only these members get an early
     /// warning: most warnings to members that are back do not come true.
     pub fn is_missing(&self, member: &Member) -> bool {
-        !self.meta.suspect && member.hot.queue_state == QueueState::Queued && member.hot.presence == Presence::Down
+        !self.rounds.suspect && member.hot.queue_state == QueueState::Queued && member.hot.presence == Presence::Down
     }
 }
 
@@ -173,8 +173,8 @@ impl Projection {
             outlooks.insert(*node, outlook);
         }
 
-        let start_ms = self.state.meta.settled_ms;
-        let mut seed = self.state.meta.settled_digest;
+        let start_ms = self.state.rounds.settled_ms;
+        let mut seed = self.state.rounds.settled_digest;
         for misses in 1..=OUTLOOK_ROUNDS {
             let report = self.next_report();
             if report.guard_result.is_suspect() {
@@ -183,9 +183,8 @@ impl Projection {
                 break;
             }
 
-            let meta = &self.state.meta;
-            let index = meta.applied;
-            let now_ms = meta.settled_ms.saturating_add(meta.settings.interval_ms);
+            let index = self.state.group.applied;
+            let now_ms = self.state.rounds.settled_ms.saturating_add(self.state.settings.active.interval_ms);
             let next = NextRound { index, report, now_ms, seed };
             let outcome = self.state.simulate_round(next, Rules::default(), &mut |inputs| {
                 // Only the ban policy runs, because points do not matter for an outlook.
@@ -211,7 +210,7 @@ impl Projection {
     fn note_round(&mut self, record: &RoundRecord, misses: u32, in_ms: u64, all: &mut BTreeMap<NodeId, Outlook>) {
         for (number, exception) in record.exceptions.iter().flatten() {
             if let Some(held) = exception.held_standing()
-                && let Some(outlook) = self.state.numbers.get(number).and_then(|node| all.get_mut(node))
+                && let Some(outlook) = self.state.members.numbers.get(number).and_then(|node| all.get_mut(node))
             {
                 outlook.held = outlook.held.max(Some(held));
             }
@@ -234,16 +233,15 @@ impl Projection {
     /// A report in which the same supers ping each member as in the last round.
     fn next_report(&self) -> Report {
         let state = &self.state;
-        let meta = &self.state.meta;
         let mut report = Report {
-            round: meta.settled.next(),
-            term: meta.settled_term,
-            return_requests: Bits::zeros(state.queue.len()),
+            round: self.state.rounds.settled.next(),
+            term: self.state.rounds.settled_term,
+            return_requests: Bits::zeros(state.members.queue.len()),
             ..Report::default()
         };
 
         let mut away = SortedLookup::new(self.away.iter());
-        let mut round_trips = Vec::with_capacity(state.queue.len());
+        let mut round_trips = Vec::with_capacity(state.members.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
             let hot = &member.hot;
             let presence = if away.get(node).is_some() { Presence::Down } else { hot.presence };
@@ -255,18 +253,18 @@ impl Projection {
             report.answered.push(if is_up { hot.last_pinged_by } else { 0 });
             report.data.push(if is_up { hot.data } else { 0 });
             round_trips.push(rtt_code(hot.rtt_us));
-            if member.asks_to_return(meta.settled, presence) {
+            if member.asks_to_return(self.state.rounds.settled, presence) {
                 report.return_requests.set(at);
             }
         }
 
         let (readings, order) = &self.readings;
-        report.readings = readings.select(state.queue.len(), |at| {
-            let node = state.queue.get(at).filter(|_| report.presence(at) == Presence::Up)?;
+        report.readings = readings.select(state.members.queue.len(), |at| {
+            let node = state.members.queue.get(at).filter(|_| report.presence(at) == Presence::Up)?;
             order.binary_search(node).ok()
         });
 
-        for row in &meta.seats {
+        for row in &self.state.group.seats {
             let pings = round_trips.iter().zip(&report.answered);
             let rtt = pings.map(|(code, seats)| if row.seat.is_in(*seats) { *code } else { 0 }).collect();
             report.seats.push(SeatReport {

@@ -97,10 +97,10 @@ impl State {
     /// Approximate time until a change that is scheduled for `round` applies, ms. `now_ms` is the time of the cluster.
     pub fn applies_in_ms(&self, round: RoundId, now_ms: u64) -> u64 {
         let last = RoundId(round.0.saturating_sub(1));
-        let wait_ms = if last <= self.meta.settled { 0 } else { self.round_end_ms(last).saturating_sub(now_ms) };
+        let wait_ms = if last <= self.rounds.settled { 0 } else { self.round_end_ms(last).saturating_sub(now_ms) };
         // A scheduled shorter interval ends the current round early.
-        let next = self.meta.settings_next.as_ref().map(|(_, next)| next.interval_ms);
-        let shorter = next.filter(|next| *next < self.meta.settings.interval_ms);
+        let next = self.settings.next.as_ref().map(|(_, next)| next.interval_ms);
+        let shorter = next.filter(|next| *next < self.settings.active.interval_ms);
         shorter.map_or(wait_ms, |next| wait_ms.min(next + SHORTENED_TIMEOUT_US / 1_000))
     }
 
@@ -115,7 +115,7 @@ impl Preview<'_> {
     }
 
     fn queued(&self) -> u64 {
-        self.state.queue.len() as u64
+        self.state.members.queue.len() as u64
     }
 
     fn is_lower(&self, setting: &str) -> bool {
@@ -268,7 +268,7 @@ impl Preview<'_> {
         let state = self.state;
         let limit = self.next.members;
         // The limit first applies to the queue after the next settlement.
-        let rule = state.queue_rule(state.meta.settled.next());
+        let rule = state.queue_rule(state.rounds.settled.next());
         let queued = state.count_members(|member| rule.next_state(&member.hot) == QueueState::Queued);
         if queued > limit {
             let text = format!(
@@ -310,13 +310,13 @@ impl Preview<'_> {
             return;
         }
 
-        let (points, members) = self.state.meta.policy_usage.map_or((1, 1), |needed| (needed.points, needed.members));
+        let (points, members) = self.state.policies.usage.map_or((1, 1), |needed| (needed.points, needed.members));
         let limit = points_limit(self.state.members_for_points(members as usize), &self.next);
         if i128::from(points) <= limit {
             return;
         }
 
-        let reason = if self.state.meta.policy_usage.is_some() {
+        let reason = if self.state.policies.usage.is_some() {
             format!(
                 "The reward policy last asked for {} for {}, and this limit allows {limit}",
                 pluralize(&points, "point", "points"),
@@ -339,7 +339,7 @@ impl Preview<'_> {
 
         let now = self.now.policy_limits().scaled(queued, 0, 0).fuel;
         let next = self.next.policy_limits().scaled(queued, 0, 0).fuel;
-        let needed = self.state.meta.policy_usage.unwrap_or_default();
+        let needed = self.state.policies.usage.unwrap_or_default();
         for (slot, fuel, loss) in [(Slot::Reward, needed.reward_fuel, "paid"), (Slot::Ban, needed.ban_fuel, "judged")] {
             if next < now && fuel > next {
                 let setting = if self.is_lower("policy_limits.fuel_base") {

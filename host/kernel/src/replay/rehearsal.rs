@@ -56,7 +56,7 @@ pub struct NoAnswer;
 impl Rehearsal {
     /// `order` has the keys of the report's members. `None` without members, or if the policy decides no rounds.
     pub fn gather(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
-        if order.is_empty() || state.queue.is_empty() {
+        if order.is_empty() || state.members.queue.is_empty() {
             return None;
         }
         Self::of_report(state, policy, report, order)
@@ -77,7 +77,7 @@ impl Rehearsal {
         let mut copy = state.copy_for(row.slot);
         copy.activate_candidate(row.slot, policy, row);
 
-        let mut report = Report { round: state.meta.settled.next(), ..report.reorder(order, &state.queue) };
+        let mut report = Report { round: state.rounds.settled.next(), ..report.reorder(order, &state.members.queue) };
         // A ban policy is rarely called in a suspect round, so the rehearsal treats the round as trusted. The pongs of
         // a suspect round are certain and stay. Its misses are not, and become unknown.
         if report.guard_result.is_suspect() {
@@ -85,7 +85,7 @@ impl Rehearsal {
             report.presence.iter_mut().filter(|code| **code != presence::UP).for_each(|code| *code = presence::UNKNOWN);
         }
 
-        let now_ms = state.meta.settled_ms.saturating_add(state.meta.settings.interval_ms);
+        let now_ms = state.rounds.settled_ms.saturating_add(state.settings.active.interval_ms);
         DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(|inputs| Self { inputs })
     }
 
@@ -255,7 +255,8 @@ mod tests {
         world.stage(name, true).reply.unwrap();
 
         let round = SimulatedRound { down: down.iter().copied().map(node).collect(), causes, ..Default::default() };
-        Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.queue).unwrap()
+        Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.members.queue)
+            .unwrap()
     }
 
     /// Has no memory, and pays only at midnight.

@@ -24,7 +24,7 @@ use crate::model::policies::{Fault, PolicyRow, ScheduledActivation, Slot};
 use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{
-    Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, Operation, Outcome, Points, Rejection,
+    Amount, Answer, Claim, Command, Digest, Effects, LogIndex, Mode, NodeId, Operation, Outcome, Points, Rejection,
     RoundId, RoundRecord, RowWrite, Settings, Settle, SlotDecision, Standing, State,
 };
 
@@ -180,24 +180,6 @@ impl<'a> SettledRound<'a> {
     }
 }
 
-impl State {
-    /// A cheap copy of the rows that a shadow reads of the real state.
-    pub(crate) fn copy_for_shadows(&self) -> Self {
-        let mut copy = Self {
-            meta: self.meta.clone(),
-            members: self.members.clone(),
-            queue: self.queue.clone(),
-            policies: self.policies.clone(),
-            attachments: self.attachments.clone(),
-            ..Self::default()
-        };
-        for slot in Slot::ALL {
-            copy.slot_mut(slot).row.clone_from(&self.slot(slot).row);
-        }
-        copy
-    }
-}
-
 impl Shadow {
     /// Starts a shadow from `state`, the cluster's state after any log entry. In the simulation, `policy` decides from
     /// the next settlement on. It takes over the active policy's memory under the same conditions as in a real
@@ -222,7 +204,7 @@ impl Shadow {
     /// Starts a shadow in which the same policies decide as in reality.
     pub(crate) fn with_policies_of_log(real: State) -> Self {
         let simulated = real.clone();
-        let tally = Tally { since: real.meta.settled, ..Tally::default() };
+        let tally = Tally { since: real.rounds.settled, ..Tally::default() };
         Self {
             slot: Slot::Ban,
             policy: None,
@@ -245,13 +227,13 @@ impl Shadow {
     }
 
     /// Index of the last log entry that the shadow applied.
-    pub const fn applied(&self) -> LogIndex {
-        self.real.meta.applied
+    pub fn applied(&self) -> LogIndex {
+        self.real.group.applied
     }
 
     /// The last round that the simulation has settled.
-    pub const fn settled(&self) -> RoundId {
-        self.simulated.meta.settled
+    pub fn settled(&self) -> RoundId {
+        self.simulated.rounds.settled
     }
 
     /// Ends the comparison with the last settled round, unless it has ended already.
@@ -315,10 +297,10 @@ impl Shadow {
         };
 
         // A settlement can renew a suspension, so only the state before it shows which ones were due.
-        let order = self.real.queue.clone();
-        let mut report = settle.report.reorder(&order, &self.simulated.queue);
+        let order = self.real.members.queue.clone();
+        let mut report = settle.report.reorder(&order, &self.simulated.members.queue);
         self.simulated.add_return_requests(&mut report, &self.real);
-        let next = NextRound { index, report, now_ms: settle.now_ms, seed: self.real.meta.settled_digest };
+        let next = NextRound { index, report, now_ms: settle.now_ms, seed: self.real.rounds.settled_digest };
 
         let outcome = advance_real(&mut self.real);
         let Some(real_round) = SettledRound::of(&outcome, &order) else {
@@ -338,12 +320,14 @@ impl Shadow {
     ) {
         match (&real.reply, command) {
             (Ok(_), Command::Claim(claim)) => match self.limit_claim(claim) {
-                Some(claim) => drop(self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(claim))),
+                Some(claim) => {
+                    drop(self.simulated.execute(Effects::new(index, Mode::Simulated), &Command::Claim(claim)))
+                }
                 None => self.follow_rejection(index),
             },
             // An over-claim is rejected, but costs a penalty that depends on the state.
             (Ok(_), _) | (Err(Rejection::Overclaim { .. }), _) => {
-                self.simulated.apply_in(Mode::Simulated, index, command);
+                self.simulated.execute(Effects::new(index, Mode::Simulated), command);
                 self.mirror_objection(command);
                 self.mirror_schedules(scheduled);
             }
@@ -354,26 +338,17 @@ impl Shadow {
     /// Copies what even a rejected command changes: the time, and the requests for approvals, which fix the rows of a
     /// payout. The simulation must not get the command, because it might accept it.
     fn follow_rejection(&mut self, index: LogIndex) {
-        self.simulated.meta.applied = index;
-        self.simulated.advance_time_unchecked(self.real.meta.stamp_ms);
-        self.simulated.meta.change_requests.clone_from(&self.real.meta.change_requests);
-        self.simulated.attachments.clone_from(&self.real.attachments);
+        self.simulated.group.note_applied(index);
+        self.simulated.clock.advance(self.real.clock.stamp_ms);
+        self.simulated.copy_requests(&self.real);
     }
 
     /// Copies the changes of policies that a command has scheduled or cancelled in reality. The simulation has other
     /// candidates and faults, so it may have rejected the command. `before` has the order of [`Slot::ALL`].
     fn mirror_schedules(&mut self, before: [Option<ScheduledActivation>; Slot::ALL.len()]) {
         for (slot, before) in Slot::ALL.into_iter().zip(before) {
-            let real = &self.real.slot(slot).row;
-            if real.scheduled == before {
-                continue;
-            }
-
-            let row = &mut self.simulated.slot_mut(slot).row;
-            row.scheduled = real.scheduled;
-            row.last_rollback.clone_from(&real.last_rollback);
-            if let Some((digest, policy)) = real.target().and_then(|digest| self.real.policies.get_key_value(&digest)) {
-                self.simulated.policies.insert(*digest, policy.clone());
+            if self.real.slot(slot).row.scheduled != before {
+                self.simulated.copy_schedule(&self.real, slot);
             }
         }
         self.keep_candidate();
@@ -384,19 +359,18 @@ impl Shadow {
     fn keep_candidate(&mut self) {
         let Some(policy) = self.policy else { return };
         let is_active = self.real.slot(self.slot).row.active == Some(policy);
-        let row = &mut self.simulated.slot_mut(self.slot).row;
-        row.scheduled = row.scheduled.filter(|scheduled| is_active && scheduled.policy == Some(policy));
+        let scheduled = self.simulated.slot(self.slot).row.scheduled;
+        if !is_active || scheduled.is_some_and(|scheduled| scheduled.policy != Some(policy)) {
+            self.simulated.drop_schedule(self.slot);
+        }
     }
 
     /// Carries an owner's objection, and an operator's answer to it, over from the real state to the simulation.
     fn mirror_objection(&mut self, command: &Command) {
         // The simulation rejects the objection of a member that it has not excluded. The later answer still needs the
         // objection, so the owner's data is copied.
-        if let Command::Owner(request) = command
-            && let Some(real) = self.real.members.get(&request.node)
-            && let Some(member) = self.simulated.members.get_mut(&request.node)
-        {
-            member.profile.owner.clone_from(&real.profile.owner);
+        if let Command::Owner(request) = command {
+            self.simulated.copy_owner_data(&self.real, &request.node);
         }
 
         // An objection contests a real exclusion. If the answer lifts it, the simulated exclusion is lifted too.
@@ -429,10 +403,10 @@ impl Shadow {
         self.simulated.mark_down_after_bans(&mut next.report, &self.real);
 
         if let Some(limits) = &self.limits {
-            self.simulated.meta.settings.copy_limits(limits);
+            self.simulated.copy_limits(limits);
         }
 
-        let queue = self.simulated.queue.clone();
+        let queue = self.simulated.members.queue.clone();
         let simulated_outcome = self.simulated.simulate_round(next, self.rules, &mut |inputs| {
             let mut decided = decide(inputs);
             copy_machine_fault(&settle.ban, &mut decided.ban);
@@ -469,7 +443,7 @@ impl Shadow {
     /// Lets members that are up in this round join the simulation again, if their simulated ban has ended or only the
     /// simulation has removed them. The log has no join for them, because they never left in reality.
     fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
-        let settled = self.simulated.meta.settled;
+        let settled = self.simulated.rounds.settled;
         let mut members = SortedLookup::new(self.simulated.members.iter());
         let mut returning = Vec::new();
         for (node, code) in order.iter().zip(&settle.report.presence) {
@@ -486,7 +460,9 @@ impl Shadow {
                 let terms = Terms { class: real.profile.class, owner: real.owner_key(), endpoint: None };
                 self.simulated.simulate_operator(Operation::Admit { node: *node, terms });
             }
-            let _ = self.simulated.apply_in(Mode::Simulated, index, &Command::Join(real.join(*node, settle.now_ms)));
+            let _ = self
+                .simulated
+                .execute(Effects::new(index, Mode::Simulated), &Command::Join(real.join(*node, settle.now_ms)));
         }
     }
 
@@ -565,7 +541,7 @@ impl Shadow {
             row.reason = simulated_member.map_or_else(String::new, |member| member.profile.reason.clone());
             row.real_points = row.real_points.plus(real_points);
             row.simulated_points = row.simulated_points.plus(simulated_points);
-            row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real.meta));
+            row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real));
         }
     }
 }
@@ -587,15 +563,15 @@ fn copy_machine_fault<T>(real: &SlotDecision<T>, simulated: &mut SlotDecision<T>
 }
 
 /// Whether the member was not pinged in a round because it is banned in reality, but not in the simulation.
-fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, meta: &Meta) -> bool {
+fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, state: &State) -> bool {
     let (Some(real), Some(simulated)) = (real, simulated) else { return false };
     if real.hot.standing != Standing::Banned || simulated.hot.standing == Standing::Banned {
         return false;
     }
 
     // In the round of the ban itself the member was still pinged.
-    let has_left = real.hot.queue_state.is_out() && real.hot.left_at < meta.settled;
-    has_left && !real.stays_away_after_ban(meta)
+    let has_left = real.hot.queue_state.is_out() && real.hot.left_at < state.rounds.settled;
+    has_left && !real.stays_away_after_ban(state)
 }
 
 impl ShadowTotals {

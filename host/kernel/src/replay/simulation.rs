@@ -11,11 +11,11 @@ use core::iter::Peekable;
 
 use crate::model::members::{Member, QueueState};
 use crate::model::policies::interface::presence;
-use crate::model::policies::{PolicyRow, ScheduledActivation, Slot};
+use crate::model::policies::{PolicyRow, Slot};
 use crate::model::rounds::{Bits, Indexed, Presence, Report, fact};
 use crate::rules::rounds::calls::DecisionInputs;
 use crate::{
-    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, Move, NodeId, Operate, Operation, Outcome, RoundRecord,
+    AuthMethod, Command, Digest, Effects, LogIndex, Mode, Move, NodeId, Operate, Operation, Outcome, RoundRecord,
     RowWrite, Settle, Standing, State,
 };
 
@@ -44,39 +44,23 @@ impl State {
     /// Applies a command of history. The state changes as in [`State::apply`], but the outcome must not be stored,
     /// because its writes are incomplete.
     pub fn replay(&mut self, index: LogIndex, command: &Command) -> Outcome {
-        self.apply_in(Mode::Replayed, index, command)
-    }
-
-    /// A copy with only what the policy of one slot needs. The large tables are shared until they change.
-    pub(crate) fn copy_for(&self, slot: Slot) -> Self {
-        let mut copy = Self {
-            meta: self.meta.clone(),
-            members: self.members.clone(),
-            numbers: self.numbers.clone(),
-            queue: self.queue.clone(),
-            policies: self.policies.clone(),
-            ..Self::default()
-        };
-        *copy.slot_mut(slot) = self.slot(slot).clone();
-        copy
+        self.execute(Effects::new(index, Mode::Replayed), command)
     }
 
     /// Lets a policy decide from the next round on. It inherits memory as in a real activation.
     pub(crate) fn activate_candidate(&mut self, slot: Slot, policy: Digest, row: &PolicyRow) {
-        let settled = self.meta.settled;
-        self.policies.entry(policy).or_insert_with(|| row.clone());
-        self.slot_mut(slot).row.scheduled = Some(ScheduledActivation::activation(settled.next(), policy));
+        let settled = self.rounds.settled;
+        self.policies.assume_scheduled(policy, row, settled.next());
 
         // The rounds may be from before an upgrade, whose rules would misread the candidate's schema.
         let effects = &mut Effects::default();
-        let original_level = self.meta.level;
-        self.meta.level = original_level.max(row.schema().feature().level());
-        self.upgrade_memory(original_level, effects);
+        let original_level = self.settings.set_level(self.settings.level.max(row.schema().feature().level()));
+        self.upgrade_memory(original_level);
         self.activate_scheduled(slot, settled.next(), effects);
-        self.meta.level = original_level;
+        self.settings.set_level(original_level);
 
         // Members that the active policy excluded do not count towards the new policy's cap.
-        self.slot_mut(slot).row.moves_accepted = settled;
+        self.policies.accept_moves(slot, settled);
     }
 
     /// What a move of the last settlement imposed. A ban that is served as a suspension counts as a ban.
@@ -89,7 +73,7 @@ impl State {
     pub(crate) fn has_failed_too_often(&self, slot: Slot, policy: Digest) -> bool {
         let row = &self.slot(slot).row;
         let is_replaced = row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback);
-        is_replaced || row.has_failed_too_often(self.meta.settings.return_faults)
+        is_replaced || row.has_failed_too_often(self.settings.active.return_faults)
     }
 
     /// A live follower asks to return when its suspension is due. The real report shows whether it asked only if the
@@ -98,13 +82,13 @@ impl State {
     pub(crate) fn add_return_requests(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
             let presence = report.presence(at);
-            if !member.asks_to_return(self.meta.settled, presence) {
+            if !member.asks_to_return(self.rounds.settled, presence) {
                 continue;
             }
 
             let Some(real_member) = real.members.get(node) else { continue };
             let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
-                && real_member.asks_to_return(self.meta.settled, presence);
+                && real_member.asks_to_return(self.rounds.settled, presence);
             if !is_due_too {
                 report.return_requests.set(at);
             }
@@ -114,9 +98,9 @@ impl State {
     /// No super pings a member that the real policy has banned. If it stays away after that ban, it counts as down,
     /// because a milder policy would otherwise never judge it. `real` has settled the report's round.
     pub(crate) fn mark_down_after_bans(&self, report: &mut Report, real: &Self) {
-        for (at, node) in self.queue.iter().enumerate() {
+        for (at, node) in self.members.queue.iter().enumerate() {
             if report.presence(at) == Presence::Unknown
-                && real.members.get(node).is_some_and(|member| member.stays_away_after_ban(&real.meta))
+                && real.members.get(node).is_some_and(|member| member.stays_away_after_ban(real))
                 && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
             {
                 *code = Presence::Down.code();
@@ -133,7 +117,7 @@ impl State {
         }
 
         let settle = decide(DecisionInputs::gather(self, report, Vec::new(), now_ms).simulated(seed));
-        let outcome = self.apply_in(Mode::Simulated, index, &Command::Settle(Box::new(settle)));
+        let outcome = self.execute(Effects::new(index, Mode::Simulated), &Command::Settle(Box::new(settle)));
         if rules.accepts && self.slot(Slot::Ban).row.has_held_moves {
             self.simulate_operator(Operation::AcceptMoves(Slot::Ban));
         }
@@ -144,34 +128,25 @@ impl State {
         let operate = Operate {
             by: AuthMethod::Socket,
             reason: String::from("simulated"),
-            now_ms: self.meta.stamp_ms,
+            now_ms: self.clock.stamp_ms,
             operation,
             author: None,
         };
-        self.apply_in(Mode::Simulated, self.meta.applied, &Command::Operate(operate));
-    }
-
-    /// A copy for the rehearsal of a policy that need not be staged. It has only the policy's own slot, and the limits
-    /// that will apply when the policy decides.
-    pub fn with_candidate(&self, policy: Digest, row: &PolicyRow) -> Self {
-        let mut copy = self.copy_for(row.slot);
-        copy.meta.settings.copy_limits(&self.latest_settings());
-        copy.policies.entry(policy).or_insert_with(|| row.clone());
-        copy
+        self.execute(Effects::new(self.group.applied, Mode::Simulated), &Command::Operate(operate));
     }
 }
 
 impl Member {
     /// Whether the member's ban is over, and a live follower would have connected again by now.
-    pub(crate) fn stays_away_after_ban(&self, meta: &Meta) -> bool {
+    pub(crate) fn stays_away_after_ban(&self, state: &State) -> bool {
         // A follower waits up to a tenth longer than its ban, and then needs some rounds to connect.
-        let reconnect_rounds = self.hot.until.since(self.hot.left_at) / 10 + meta.settings.grace_rounds;
+        let reconnect_rounds = self.hot.until.since(self.hot.left_at) / 10 + state.settings.active.grace_rounds;
         self.hot.queue_state == QueueState::Out
-            && self.ban(meta.settled).is_some_and(|ban| meta.settled > ban.until.plus(reconnect_rounds))
+            && self.ban(state.rounds.settled).is_some_and(|ban| state.rounds.settled > ban.until.plus(reconnect_rounds))
     }
 
     /// Whether a banned member is missing for another reason than its ban: it was down before, or has not returned.
-    pub fn is_missing_despite_ban(&self, meta: &Meta) -> bool {
+    pub fn is_missing_despite_ban(&self, state: &State) -> bool {
         let hot = &self.hot;
         let is_by_policy = self.profile.decided_by.is_some();
         let was_silent = if is_by_policy {
@@ -184,7 +159,7 @@ impl Member {
         };
         // A member that was banned for failed checks has answered its last ping.
         let was_down = was_silent && self.profile.without_service_since.is_none();
-        was_down || self.stays_away_after_ban(meta)
+        was_down || self.stays_away_after_ban(state)
     }
 }
 

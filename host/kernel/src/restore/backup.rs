@@ -23,13 +23,14 @@ pub fn is_overdue(age_ms: Option<u64>, max_age_hours: u64) -> bool {
 impl State {
     pub(crate) fn record_backup(&mut self, backup: RecordBackup) -> Result<Reply, Rejection> {
         self.require(Feature::BackupTime)?;
-        self.meta.last_backup_ms = Some(self.advance_time(backup.now_ms));
+        let now_ms = self.advance_time(backup.now_ms);
+        self.restores.note_backup(now_ms);
         Ok(Reply::Done)
     }
 
     /// `None` if no backup was reported since the cluster was created or restored.
     pub fn backup_age_ms(&self, now_ms: u64) -> Option<u64> {
-        self.meta.last_backup_ms.map(|time_ms| now_ms.saturating_sub(time_ms))
+        self.restores.last_backup_ms.map(|time_ms| now_ms.saturating_sub(time_ms))
     }
 }
 
@@ -45,17 +46,17 @@ mod tests {
     }
 
     fn jump(world: &mut World, jump_ms: i64) {
-        let after = world.state.meta.time_changed_at();
+        let after = world.state.clock.time_changed_at();
         let clocks = ClockOffsets::default();
         world.apply(Command::AdjustTime(AdjustTime { now_ms: world.now_ms, after, jump_ms, clocks })).reply.unwrap();
-        world.now_ms = world.state.meta.stamp_ms;
+        world.now_ms = world.state.clock.stamp_ms;
     }
 
     #[test]
     fn a_report_needs_the_level() {
         let mut old = World::at_level(FeatureLevel::SEVEN, Settings::default(), &[]);
         record(&mut old).unwrap_err();
-        assert_eq!(old.state.meta.last_backup_ms, None);
+        assert_eq!(old.state.restores.last_backup_ms, None);
     }
 
     #[test]

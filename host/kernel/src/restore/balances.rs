@@ -28,7 +28,7 @@ pub(super) fn add_missing_income(corrections: &mut Corrections, files: &State, b
     }
 
     // The points of a member that came and went unknown to the files are in its wallet.
-    for (key, wallet) in backup.wallets.iter().filter(|(key, _)| files.owner_and_address(key).is_none()) {
+    for (key, wallet) in backup.ledger.wallets.iter().filter(|(key, _)| files.owner_and_address(key).is_none()) {
         if wallet.former.as_ref().is_some_and(|former| !files.root_knows(former.removed_ms)) {
             let known = corrections.get(Account::Treasury, Account::Wallet(*key)).max(files.wallet_balance(key));
             corrections.add(Account::Treasury, Account::Wallet(*key), wallet.balance.minus(known));
@@ -61,7 +61,7 @@ pub(super) fn plan(
     }
 
     let keys: BTreeSet<NodeId> =
-        due.iter().filter_map(|(it, _)| holder(it)).chain(now.wallets.keys().copied()).collect();
+        due.iter().filter_map(|(it, _)| holder(it)).chain(now.ledger.wallets.keys().copied()).collect();
     for key in keys {
         let balance = due.get(Account::Wallet(key));
         if balance != now.wallet_balance(&key) {
@@ -124,7 +124,7 @@ pub(super) fn last_receiver(state: &State, account: Account) -> Option<NodeId> {
             Some(claim.map(|(_, to)| to).or(owner.map(|owner| owner.key)).unwrap_or(node))
         }
         Account::Wallet(key) if state.latest_key(&key) != key => Some(state.latest_key(&key)),
-        Account::Wallet(key) => state.wallets.get(&key)?.transfer.as_ref()?.to,
+        Account::Wallet(key) => state.ledger.wallets.get(&key)?.transfer.as_ref()?.to,
         Account::Treasury | Account::Paid => None,
     }
 }

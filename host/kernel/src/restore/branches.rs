@@ -69,8 +69,8 @@ impl State {
         rows.filter_map(|row| if let Attachment::Branch(branch) = &**row { Some(branch) } else { None })
     }
 
-    pub(super) const fn log_end(&self) -> LogEnd {
-        LogEnd { genesis: self.meta.cluster.genesis, index: self.meta.applied, term: Some(self.meta.term) }
+    pub(super) fn log_end(&self) -> LogEnd {
+        LogEnd { genesis: self.group.cluster.genesis, index: self.group.applied, term: Some(self.group.term) }
     }
 
     pub(crate) fn earlier_log_ends(&self) -> impl Iterator<Item = LogEnd> {
@@ -92,21 +92,21 @@ impl State {
     pub(super) fn branches(&self, paid: Totals) -> Vec<Branch> {
         let mut added = paid;
         self.members.iter().for_each(|(node, member)| added.add(Account::Earned(*node), member.hot.earned));
-        self.wallets.iter().for_each(|(key, wallet)| added.add(Account::Wallet(*key), wallet.balance));
+        self.ledger.wallets.iter().for_each(|(key, wallet)| added.add(Account::Wallet(*key), wallet.balance));
         self.stored_branches().for_each(|branch| added.subtract_all(&branch.added));
         added.subtract_all(&self.corrections().totals());
 
-        let genesis = self.meta.cluster.genesis;
-        let until = self.meta.applied;
+        let genesis = self.group.cluster.genesis;
+        let until = self.group.applied;
         let own =
-            Branch { genesis, until, added, restored_until_ms: self.restored_until_ms(), term: Some(self.meta.term) };
+            Branch { genesis, until, added, restored_until_ms: self.restored_until_ms(), term: Some(self.group.term) };
         self.stored_branches().cloned().chain([own]).collect()
     }
 
     /// Whether the branches of both states begin with the same incarnation. They do not if a restore between them stored no
     /// branches: one below feature level 8, or one beyond [`BRANCH_ROWS`].
     pub(super) fn shares_root_with(&self, other: &Self) -> bool {
-        let root = |state: &Self| state.stored_branches().next().map_or(state.meta.cluster.genesis, |it| it.genesis);
+        let root = |state: &Self| state.stored_branches().next().map_or(state.group.cluster.genesis, |it| it.genesis);
         root(self) == root(other)
     }
 
@@ -122,10 +122,10 @@ impl State {
 
     /// Whether this state's logs reach as far as that of `other`. Without a common root, the times decide.
     fn ends_after(&self, other: &Self) -> bool {
-        if self.meta.cluster.genesis == other.meta.cluster.genesis || self.shares_root_with(other) {
+        if self.group.cluster.genesis == other.group.cluster.genesis || self.shares_root_with(other) {
             return self.log_ends().any(|end| end.covers(other.log_end()));
         }
-        self.root_knows(other.meta.stamp_ms)
+        self.root_knows(other.clock.stamp_ms)
     }
 
     fn restored_until_ms(&self) -> Option<u64> {
@@ -144,9 +144,9 @@ impl State {
         if self.shares_root_with(backup) {
             return self.includes(backup) || !backup.includes(self);
         }
-        let is_descendant = self.ancestors().contains(&backup.meta.cluster.genesis);
+        let is_descendant = self.ancestors().contains(&backup.group.cluster.genesis);
         // Both may come from restores of the same cluster, and this one from the later restore.
-        let is_later_branch = self.meta.stamp_ms > backup.meta.stamp_ms
+        let is_later_branch = self.clock.stamp_ms > backup.clock.stamp_ms
             && self.ancestors().iter().any(|genesis| backup.ancestors().contains(genesis));
         is_descendant || is_later_branch
     }

@@ -15,7 +15,7 @@ pub struct Contents {
 
 impl Contents {
     pub fn of(state: &State) -> Self {
-        Self { members: state.members.len(), points: state.meta.issued, payouts: state.payouts.len() }
+        Self { members: state.members.len(), points: state.ledger.issued, payouts: state.ledger.payouts.len() }
     }
 
     /// Whether this is what a super creates on an empty disk.

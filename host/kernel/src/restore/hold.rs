@@ -30,29 +30,29 @@ impl State {
 
     /// The supers that the last restore has kept, and that have neither rejoined nor been given up.
     pub fn awaited_supers(&self) -> &[Super] {
-        self.meta.restored.as_ref().and_then(|restored| restored.awaited.as_deref()).unwrap_or_default()
+        self.restores.history.as_ref().and_then(|restored| restored.awaited.as_deref()).unwrap_or_default()
     }
 
     /// Whether a validator's report of rounds up to `checked` would tell the cluster something new.
     pub fn is_new_sign(&self, validator: &NodeId, checked: RoundId) -> bool {
         let is_known = |known: &MissingRounds| known.is_like(validator, checked) && checked <= known.checked;
         self.has(Feature::MissingHistory)
-            && self.validators.get(validator).is_some()
-            && !self.meta.missing_rounds.iter().flatten().any(is_known)
+            && self.records.validators.get(validator).is_some()
+            && !self.restores.missing_rounds.iter().flatten().any(is_known)
     }
 
     /// Whether the cluster is known to lack this round of a validator, and has not reached its number again.
     pub fn is_behind(&self, validator: &NodeId, checked: RoundId) -> bool {
-        let mut all = self.meta.missing_rounds.iter().flatten();
-        checked > self.meta.settled && all.any(|known| known.validator == *validator && checked <= known.checked)
+        let mut all = self.restores.missing_rounds.iter().flatten();
+        checked > self.rounds.settled && all.any(|known| known.validator == *validator && checked <= known.checked)
     }
 
     /// The sign in the hello of a validator that names another incarnation. A validator that has worked for this one leaves
     /// it only for a restore. One that has never connected comes from an unrelated cluster of the same name.
     pub fn sign_in_hello(&self, validator: NodeId, named: &ClusterId, now_ms: u64) -> Option<ValidatorAhead> {
         let mut known = self.log_ends().map(|end| end.genesis).chain(self.ancestors().iter().copied());
-        let is_unknown = named.id == self.meta.cluster.id && !known.any(|genesis| genesis == named.genesis);
-        let has_connected = self.validators.get(&validator).is_some_and(|row| row.has_connected);
+        let is_unknown = named.id == self.group.cluster.id && !known.any(|genesis| genesis == named.genesis);
+        let has_connected = self.records.validators.get(&validator).is_some_and(|row| row.has_connected);
 
         let checked = RoundId(0);
         let is_sign = is_unknown && has_connected && self.is_new_sign(&validator, checked);
@@ -83,7 +83,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         self.require(ahead.feature())?;
         let ValidatorAhead { validator, checked, is_replaced, now_ms, .. } = *ahead;
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
 
         // The proposing super may not have applied all rounds and batches. This command follows them.
         let is_new = match &ahead.certificate {
@@ -98,14 +98,14 @@ impl State {
         let sealed_batch = ahead.certificate.as_ref().map(|certificate| certificate.attestation.batch);
         let is_outdated = |known: &MissingRounds| {
             let is_repeated = sealed_batch.is_none() && known.is_like(&validator, checked);
-            is_repeated || known.sealed_batch.is_none() && self.validators.get(&known.validator).is_none()
+            is_repeated || known.sealed_batch.is_none() && self.records.validators.get(&known.validator).is_none()
         };
         let mut all: Vec<MissingRounds> =
-            self.meta.missing_rounds.iter().flatten().copied().filter(|known| !is_outdated(known)).collect();
+            self.restores.missing_rounds.iter().flatten().copied().filter(|known| !is_outdated(known)).collect();
 
         let time_ms = self.advance_time(now_ms);
         all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false, sealed_batch });
-        self.meta.missing_rounds = Some(all);
+        self.restores.note_missing_rounds(all);
         if let Some(certificate) = &ahead.certificate {
             self.lift_tenure(certificate, effects);
         }
@@ -117,10 +117,8 @@ impl State {
     }
 
     pub(crate) fn await_super(&mut self, holder: &Super) {
-        if self.has(Feature::MissingHistory)
-            && let Some(restored) = &mut self.meta.restored
-        {
-            restored.awaited.get_or_insert_default().push(holder.clone());
+        if self.has(Feature::MissingHistory) {
+            self.restores.await_super(holder.clone());
         }
     }
 
@@ -138,11 +136,7 @@ impl State {
             return Ok(Reply::Changed { count: 0 });
         }
 
-        let keeps_report = self.has(Feature::WholeRestoreReport);
-        if let Some(restored) = self.meta.restored.as_mut().filter(|restored| restored.report.is_some()) {
-            restored.confirmed = restored.report.take().filter(|_| keeps_report);
-        }
-        self.meta.missing_rounds.iter_mut().flatten().for_each(|missing| missing.is_confirmed = true);
+        self.restores.confirm(self.has(Feature::WholeRestoreReport));
 
         decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), effects);
         Ok(Reply::Changed { count: 1 })
@@ -155,9 +149,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_confirmable()?;
-        let awaited: Vec<Super> =
-            self.meta.restored.as_mut().and_then(|restored| restored.awaited.take()).unwrap_or_default();
-        for holder in awaited {
+        for holder in self.restores.give_up_supers() {
             let subject = ChangeSubject::SuperGivenUp(holder.display_name());
             decision.log_change(subject, holder.node.to_string(), String::new(), effects);
         }
@@ -204,7 +196,7 @@ mod tests {
     #[test]
     fn only_rounds_that_a_validator_has_and_the_cluster_lacks_hold_payouts() {
         let mut world = cluster();
-        let settled = world.state.meta.settled;
+        let settled = world.state.rounds.settled;
         report(&mut world, "V", settled, false);
         report(&mut world, "stranger", settled.plus(20), true);
         assert!(!world.state.holds_payouts());
@@ -238,9 +230,9 @@ mod tests {
         restored.start_restored();
         restored.operate("", Operation::ConfirmRestore).reply.unwrap();
         connect(&mut restored);
-        assert_eq!(restored.state.sign_in_hello(node("V"), &old.state.meta.cluster, 0), None);
+        assert_eq!(restored.state.sign_in_hello(node("V"), &old.state.group.cluster, 0), None);
 
-        let later = &restored.state.meta.cluster;
+        let later = &restored.state.group.cluster;
         assert_eq!(old.state.sign_in_hello(node("stranger"), later, 0), None);
         let sign = old.state.sign_in_hello(node("V"), later, old.now_ms).unwrap();
         old.apply(Command::ValidatorAhead(sign)).reply.unwrap();
@@ -250,14 +242,14 @@ mod tests {
     #[test]
     fn a_validator_of_an_unrelated_cluster_with_the_same_name_is_no_sign() {
         let world = cluster();
-        let unrelated = ClusterId { genesis: Genesis([77; 16]), ..world.state.meta.cluster.clone() };
+        let unrelated = ClusterId { genesis: Genesis([77; 16]), ..world.state.group.cluster.clone() };
         assert_eq!(world.state.sign_in_hello(node("V"), &unrelated, 0), None);
     }
 
     #[test]
     fn a_report_that_was_confirmed_before_an_upgrade_does_not_hold_payouts_again() {
         let mut world = cluster_that_confirms_reports();
-        let checked = world.state.meta.settled;
+        let checked = world.state.rounds.settled;
         report(&mut world, "V", checked, true);
         assert_eq!(world.operate("", Operation::ConfirmRestore).reply, Ok(Reply::Changed { count: 1 }));
 
@@ -273,7 +265,7 @@ mod tests {
     #[test]
     fn confirmed_rounds_do_not_hide_an_unknown_incarnation() {
         let mut world = cluster_that_confirms_reports();
-        let checked = world.state.meta.settled;
+        let checked = world.state.rounds.settled;
         for (round, holds) in [(checked, true), (RoundId(0), true), (checked, false), (RoundId(0), false)] {
             report(&mut world, "V", round, true);
             assert_eq!(world.state.holds_payouts(), holds, "{round}");
@@ -285,7 +277,7 @@ mod tests {
     fn a_restore_is_confirmed_when_each_kept_super_has_rejoined_or_is_given_up() {
         for is_given_up in [false, true] {
             let mut world = cluster();
-            let old = world.state.meta.seats[0].holder.clone();
+            let old = world.state.group.seats[0].holder.clone();
             world.restore_with(21, None, true);
             // A second restore keeps the supers that the first one still awaits.
             world.restore_with(22, None, true);
@@ -299,7 +291,7 @@ mod tests {
             let confirmation = if is_given_up {
                 Operation::GiveUpSupersAndConfirm
             } else {
-                let supers = Vec::from([old, world.state.meta.seats[0].holder.clone()]);
+                let supers = Vec::from([old, world.state.group.seats[0].holder.clone()]);
                 let now_ms = world.now_ms;
                 let update = UpdateSupers { membership_index: LogIndex(1), supers, now_ms, reason: None, author: None };
                 world.apply(Command::UpdateSupers(update)).reply.unwrap();

@@ -26,9 +26,9 @@ impl Lineage {
 
 impl State {
     pub fn lineage(&self) -> Lineage {
-        let report = self.meta.restored.as_ref().and_then(|past| past.report.as_ref().or(past.confirmed.as_ref()));
+        let report = self.restores.history.as_ref().and_then(|past| past.report.as_ref().or(past.confirmed.as_ref()));
         let restored_ms = report.map_or(0, |report| report.restored_ms);
-        Lineage { cluster: self.meta.cluster.clone(), ancestors: self.ancestors().to_vec(), restored_ms }
+        Lineage { cluster: self.group.cluster.clone(), ancestors: self.ancestors().to_vec(), restored_ms }
     }
 }
 

@@ -12,7 +12,15 @@ use crate::model::members::{AdmissionError, Hot, KeyStatus, Member, Profile};
 use crate::model::points::Wallet;
 use crate::model::policies::Slot;
 use crate::model::restore::{Difference, Subject};
-use crate::{Digest, Meta, NodeId, SettingChange, State};
+use crate::state::access::Access;
+use crate::state::approvals::Approvals;
+use crate::state::group::Group;
+use crate::state::members::Members;
+use crate::state::points::Ledger;
+use crate::state::policies::Policies;
+use crate::state::records::Records;
+use crate::state::settings::ClusterSettings;
+use crate::{Digest, NodeId, SettingChange, State};
 
 struct Comparison<'a> {
     now: &'a State,
@@ -23,41 +31,69 @@ struct Comparison<'a> {
 /// The losses of `now`, which is recovered from `later`, in the order of their subjects. The plan for the
 /// [memories](super::memory) has already found `lost_memories`.
 pub(super) fn between(now: &State, later: &State, lost_memories: Vec<Difference>) -> Vec<Difference> {
+    // Each field of the state is named in this file, so that a new one does not compile until a restore considers it.
     let State {
-        meta,
         members,
-        wallets,
-        slots,
+        ledger,
         policies,
-        validators,
-        contents,
-        payouts,
-        // The list of an earlier restore is carried over below. Requests and paid keys are compared with the meta row.
+        records,
+        // `compare_single_values` has these.
+        group: _,
+        access: _,
+        approvals: _,
+        settings: _,
+        // The new incarnation has its own time and history, and rounds continue from the backup.
+        clock: _,
+        restores: _,
+        rounds: _,
+        checks: _,
+        // The list of an earlier restore is carried over below. Requests and paid keys are compared with their subjects.
         attachments: _,
-        // These follow from other tables.
-        numbers: _,
-        queue: _,
-        network_groups: _,
-        group_indexes: _,
-        network_members: _,
-        record_index: _,
-        member_index: _,
-        // The lost rounds count for no uptime.
-        pasts: _,
-        // The lost records count for no quota.
-        usage: _,
-        // A component matters only through its policy, and a sealed batch stays with the nodes that store it.
+    } = later;
+    let Ledger {
+        wallets,
+        payouts,
+        // These are among the paid keys.
+        compensated: _,
+        unknown_lines_through: _,
+        // These follow from the accounts and the rounds.
+        treasury: _,
+        issued: _,
+        last_credit: _,
+        statement: _,
+        holdings_digest: _,
+    } = &**ledger;
+    let Policies {
+        by_digest: policies,
+        slots,
+        // A component matters only through its policy.
         components: _,
         uploads: _,
+        unused_components: _,
+        // These follow from the policies.
+        tariff: _,
+        tariff_policy: _,
+        usage: _,
+        changes: _,
+    } = &**policies;
+    let Records {
+        validators,
+        contents,
+        // The newest set stays open, and the recovery has added the tenures of the others.
+        tenure: _,
+        keys_changed_at: _,
+        // A sealed batch stays with the nodes that store it, and the lost records count for no quota.
         batches: _,
-        // A repeated request makes its lost change again.
-        answered_requests: _,
-    } = later;
+        index: _,
+        counters: _,
+        usage: _,
+        changes: _,
+    } = &**records;
 
     let mut it = Comparison { now, later, lost: lost_memories };
-    it.compare_meta(meta);
+    it.compare_single_values();
     members.iter().for_each(|(node, member)| it.compare_member(&now.latest_key(node), member));
-    let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.wallets.keys()).collect();
+    let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.ledger.wallets.keys()).collect();
     keys.into_iter().for_each(|key| it.compare_wallet(key, wallets.get(key).cloned().unwrap_or_default()));
 
     for (slot, state) in Slot::ALL.into_iter().zip(slots) {
@@ -70,7 +106,7 @@ pub(super) fn between(now: &State, later: &State, lost_memories: Vec<Difference>
         it.lose(Subject::Policies, row.slot, format!("{} was staged", describe_policy(later, Some(*digest))));
     }
 
-    for validator in validators.set.iter().filter(|it| now.validators.get(&it.node).is_none()) {
+    for validator in validators.set.iter().filter(|it| now.records.validators.get(&it.node).is_none()) {
         it.lose(Subject::Validators, &validator.name, format!("{}@{}", validator.node, validator.address));
     }
     contents.keys().for_each(|batch| it.lose(Subject::Records, format!("batch {batch}"), "it was not sealed"));
@@ -114,83 +150,58 @@ impl Comparison<'_> {
             self.lost.push(difference);
         }
 
-        let this = Difference::lost(Subject::Restores, &self.later.meta.cluster, "");
+        let this = Difference::lost(Subject::Restores, &self.later.group.cluster, "");
         if self.now.restore_differences().all(|known| *known != this) {
             self.lost.push(this);
         }
     }
 
-    fn compare_meta(&mut self, meta: &Meta) {
-        let Meta {
-            seats,
-            // These are among the paid keys below.
-            compensated: _,
-            permits,
-            operators,
-            approvers,
-            change_requests,
-            key_replacements,
-            page,
-            // These are compared through `latest_settings`.
-            settings: _,
-            settings_next: _,
-            versions_next: _,
-            settings_version: _,
-            // The new incarnation has its own log, leader and time.
-            applied: _,
-            cluster: _,
-            term: _,
-            leader: _,
-            stamp_ms: _,
-            time: _,
-            level: _,
-            restored: _,
-            last_backup_ms: _,
-            missing_rounds: _,
-            unknown_lines_through: _,
-            removed_seats: _,
-            membership_index: _,
-            forgeries: _,
-            file_settings: _,
-            file_owner: _,
-            config_files: _,
-            // Rounds continue from the backup.
-            settled: _,
-            settled_ms: _,
-            settled_term: _,
-            settled_digest: _,
-            suspect: _,
-            suspect_rounds: _,
-            trusted: _,
-            joins: _,
-            group_joins: _,
-            calendar: _,
-            policy_usage: _,
-            pool_renewal: _,
-            usual_times: _,
-            away_clock_ms: _,
-            shortening: _,
-            spot_checked: _,
-            statement: _,
-            // These follow from the members, the accounts, the policies and the batches.
-            next_number: _,
-            treasury: _,
-            issued: _,
-            holdings_digest: _,
-            last_credit: _,
-            tariff: _,
-            tariff_policy: _,
-            unused_components: _,
-            records: _,
-            // The newest set stays open, and the recovery has added the tenures of the others.
-            tenure: _,
-            keys_changed_at: _,
-        } = meta;
-
+    fn compare_single_values(&mut self) {
         let now = self.now;
         let later = self.later;
+
+        // The new incarnation has its own log and leader.
+        let Group { seats, cluster: _, applied: _, term: _, leader: _, removed_seats: _, membership_index: _ } =
+            &*later.group;
+        // A repeated request makes its lost change again.
+        let Access { permits, operators, forgeries: _, answered: _ } = &*later.access;
+        let Approvals { approvers, requests } = &*later.approvals;
+        let ClusterSettings {
+            page,
+            // These are compared through `latest_settings`.
+            active: _,
+            next: _,
+            versions_next: _,
+            version: _,
+            // The new incarnation has its own level, rounds and config files.
+            level: _,
+            shortening: _,
+            config_files: _,
+            file_settings: _,
+            file_owner: _,
+        } = &*later.settings;
+        let Members {
+            key_replacements,
+            // Each member is compared by itself, and these follow from the rows.
+            by_key: _,
+            numbers: _,
+            next_number: _,
+            queue: _,
+            network_groups: _,
+            group_indexes: _,
+            network_members: _,
+            index: _,
+            changes: _,
+            // Rounds continue from the backup, and the lost ones count for no uptime.
+            joins: _,
+            group_joins: _,
+            pasts: _,
+            calendar: _,
+            away_clock_ms: _,
+        } = &*later.members;
+
         let is_kept =
-            |node| now.meta.has_seat(node) || now.meta.permits.iter().flatten().any(|it| it.used_by == Some(node));
+            |node| now.group.has_seat(node) || now.access.permits.iter().flatten().any(|it| it.used_by == Some(node));
         for holder in seats.iter().map(|row| &row.holder).filter(|holder| !is_kept(holder.node)) {
             self.lose(Subject::Supers, holder.display_name(), format!("{}@{}", holder.node, holder.address));
         }
@@ -212,17 +223,17 @@ impl Comparison<'_> {
             self.lose(Subject::Operators, &operator.name, operator.role.to_string());
         }
 
-        if let Some(list) = approvers.as_ref().filter(|list| now.meta.approvers.as_ref() != Some(list)) {
+        if let Some(list) = approvers.as_ref().filter(|list| now.approvals.approvers.as_ref() != Some(list)) {
             self.lose(Subject::Approvers, format!("version {}", list.version), list.describe());
         }
-        for request in change_requests.iter().flatten() {
+        for request in requests.iter().flatten() {
             self.lose(Subject::Requests, request.number, request.summary());
         }
         for (old, new) in key_replacements.iter().flatten().filter(|(old, new)| now.next_key(old) != Some(*new)) {
             self.lose(Subject::KeyReplacements, old, format!("by {new}"));
         }
 
-        if *page != now.meta.page {
+        if *page != now.settings.page {
             self.lose(Subject::Settings, "the texts of the first page", "");
         }
         for SettingChange { key, value } in now.settings_changed_in(later) {
@@ -328,9 +339,9 @@ impl Comparison<'_> {
             away: _,
         } = then;
 
-        let was_excluded = standing.is_excluded() && (until.0 == 0 || *until > self.later.meta.settled);
+        let was_excluded = standing.is_excluded() && (until.0 == 0 || *until > self.later.rounds.settled);
         let is_excluded =
-            now.hot.standing.is_excluded() && (now.hot.until.0 == 0 || now.hot.until > self.now.meta.settled);
+            now.hot.standing.is_excluded() && (now.hot.until.0 == 0 || now.hot.until > self.now.rounds.settled);
         if was_excluded && !is_excluded {
             self.lose(Subject::Bans, node, format!("it was {standing}, and is no longer"));
         } else if is_excluded && !was_excluded {

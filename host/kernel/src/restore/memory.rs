@@ -40,7 +40,7 @@ pub(super) fn plan(now: &State, backup: &State, later: &State) -> (Vec<Recovery>
     let mut layouts = MemoryLayouts::of(&files);
     let surplus = layouts.make_room(now.slot(Slot::Reward));
     lost.extend(surplus.iter().filter_map(|row| name_of(&row.layout)));
-    layouts.rewind_to(now.meta.settled);
+    layouts.rewind_to(now.rounds.settled);
 
     (steps(now, &files, layouts), losses(lost))
 }

@@ -60,7 +60,7 @@ mod tests {
         let mut state = files.state.clone();
         let mut missed = Missed::default();
         for command in commands {
-            let index = LogIndex(state.meta.applied.0 + 1);
+            let index = LogIndex(state.group.applied.0 + 1);
             missed.replay(&mut state, index, command, &cluster);
         }
         missed.add_recovered(&state, &cluster);
@@ -96,7 +96,7 @@ mod tests {
         let mut deposed = world.clone();
         deposed.settle_rounds(5);
         let commands = [
-            testing::start_term(world.term.0 + 1, world.state.meta.seats[0].holder.node, world.now_ms),
+            testing::start_term(world.term.0 + 1, world.state.group.seats[0].holder.node, world.now_ms),
             testing::operate(Operation::SetClass { node: id(1), class: 1 }, "", world.now_ms),
         ];
         assert!(missed(&world, &commands, &restored(&deposed, 9, None)).has_decisions());

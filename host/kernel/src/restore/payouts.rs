@@ -31,17 +31,20 @@ impl State {
     /// This state's copy of a payout of another state.
     pub fn same_payout(&self, payout: &Payout) -> Option<&Payout> {
         // The digest comes first only to save hashing.
-        self.payouts.values().find(|own| own.digest == payout.digest && own.fingerprint() == payout.fingerprint())
+        self.ledger
+            .payouts
+            .values()
+            .find(|own| own.digest == payout.digest && own.fingerprint() == payout.fingerprint())
     }
 
     /// What another state needs to know for [`Self::payouts_outside`].
     pub fn payout_fingerprints(&self) -> BTreeSet<Digest> {
-        self.payouts.values().map(Payout::fingerprint).collect()
+        self.ledger.payouts.values().map(Payout::fingerprint).collect()
     }
 
     /// The payouts that a state with these fingerprints lacks, the oldest first.
     pub fn payouts_outside<'a>(&'a self, fingerprints: &'a BTreeSet<Digest>) -> impl Iterator<Item = &'a Payout> {
-        self.payouts.values().filter(|payout| !fingerprints.contains(&payout.fingerprint()))
+        self.ledger.payouts.values().filter(|payout| !fingerprints.contains(&payout.fingerprint()))
     }
 
     pub(super) fn has_payouts_of(&self, other: &Self) -> bool {

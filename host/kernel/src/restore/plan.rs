@@ -102,8 +102,8 @@ impl State {
 
     /// The supers of an earlier state and those that it awaited, except the one that has restored this one.
     pub fn other_supers_of(&self, earlier: &Self) -> Vec<Super> {
-        let holders = earlier.meta.seats.iter().map(|row| &row.holder).chain(earlier.awaited_supers());
-        holders.filter(|holder| !self.meta.has_seat(holder.node)).cloned().collect()
+        let holders = earlier.group.seats.iter().map(|row| &row.holder).chain(earlier.awaited_supers());
+        holders.filter(|holder| !self.group.has_seat(holder.node)).cloned().collect()
     }
 
     /// Whether this state has a payout of another state with all its returns.
@@ -183,7 +183,7 @@ where
 
     fn paid_in_backup(&mut self) -> Result<Totals, E> {
         let mut paid = Totals::default();
-        for payout in self.backup.payouts.values() {
+        for payout in self.backup.ledger.payouts.values() {
             let rows = (self.rows_of)(payout)?;
             paid.add_all(&paid_by(Some(payout), &rows));
         }
@@ -199,7 +199,7 @@ where
         paid: &mut Totals,
     ) -> Result<Totals, E> {
         let mut paid_later = Totals::default();
-        for payout in later.payouts.values() {
+        for payout in later.ledger.payouts.values() {
             let rows = match self.backup.same_payout(payout) {
                 Some(known) => (self.rows_of)(known)?,
                 None => payout_rows.remove(&payout.number).unwrap_or_default(),
@@ -287,7 +287,7 @@ fn describe_fork(backup: &State, later: &State) -> Vec<Difference> {
 }
 
 fn begin(_: &State, later: &State) -> Vec<Recovery> {
-    Vec::from([Recovery::Begin(later.meta.stamp_ms, Vec::new())])
+    Vec::from([Recovery::Begin(later.clock.stamp_ms, Vec::new())])
 }
 
 /// Expulsions and replacements. After them, a member has the same key in both states.
@@ -304,7 +304,7 @@ fn changed_keys(now: &State, later: &State) -> Vec<Recovery> {
     keys.sort_by_cached_key(|(key, _)| Reverse(later.key_chain(key).count()));
 
     let mut steps: Vec<_> = keys.into_iter().map(|(key, status)| Recovery::Key(*key, status.clone())).collect();
-    let announced = later.meta.key_replacements.iter().flatten().filter(|(old, _)| now.next_key(old).is_none());
+    let announced = later.members.key_replacements.iter().flatten().filter(|(old, _)| now.next_key(old).is_none());
     steps.extend(announced.map(|&(old, new)| Recovery::NextKey(old, new)));
     steps
 }
@@ -390,13 +390,13 @@ fn new_members(now: &State, later: &State) -> Vec<Recovery> {
 }
 
 fn retirement_of_removed(state: &State, node: NodeId) -> Option<Recovery> {
-    let time_ms = state.wallets.get(&node)?.retired_ms?;
+    let time_ms = state.ledger.wallets.get(&node)?.retired_ms?;
     Some(Recovery::Retirement(node, Retirement { time_ms, reason: String::new(), paid: Points::ZERO }))
 }
 
 fn changed_owners(now: &State, later: &State) -> Vec<Recovery> {
     // A member may have come and gone since the backup.
-    let keys: BTreeSet<&NodeId> = later.members.keys().chain(later.wallets.keys()).collect();
+    let keys: BTreeSet<&NodeId> = later.members.keys().chain(later.ledger.wallets.keys()).collect();
 
     let mut steps = Vec::new();
     for key in keys {
@@ -417,7 +417,7 @@ fn missing_owners(now: &State, later: &State) -> Vec<Recovery> {
 }
 
 fn changed_rules(now: &State, later: &State) -> Vec<Recovery> {
-    let approvers = later.meta.approvers.clone().filter(|list| now.meta.approvers.as_ref() != Some(list));
+    let approvers = later.approvals.approvers.clone().filter(|list| now.approvals.approvers.as_ref() != Some(list));
     let settings = now.settings_changed_in(later).filter(is_privacy_setting);
     approvers.map(Recovery::Approvers).into_iter().chain(settings.map(Recovery::Setting)).collect()
 }
@@ -499,11 +499,11 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
 
 /// An operator's ban, or the early end of an exclusion. The ban policy makes its own decisions again.
 fn changed_ban(node: NodeId, (member, now): (&Member, &State), (then, later): (&Member, &State)) -> Option<Recovery> {
-    let settled = later.meta.settled;
+    let settled = later.rounds.settled;
     if let Some(ban) = then.active_ban(settled).filter(|_| then.profile.decided_by.is_none()) {
         let is_new = (member.hot.standing, member.first_ban_end()) != (then.hot.standing, then.first_ban_end());
         // The restored cluster has the backup's length of rounds.
-        let [old_ms, new_ms] = [later, now].map(|state| state.meta.settings.interval_ms);
+        let [old_ms, new_ms] = [later, now].map(|state| state.settings.active.interval_ms);
         let rounds = rounds_of_same_time(ban.until.since(settled), old_ms, new_ms);
         return is_new.then(|| Recovery::Ban(node, rounds, ban.reason.into()));
     }
@@ -524,16 +524,16 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
 /// The records stay on the nodes that store them, but only these sets prove them.
 fn signers(now: &State, later: &State) -> Vec<Recovery> {
     // This end applies if the later state's time is ahead of the backup's, and of the clock.
-    let end = IncarnationEnd::of_restore(later.meta.stamp_ms);
-    let facts = later.record_facts().with_end(later.meta.cluster.genesis, Some(end));
+    let end = IncarnationEnd::of_restore(later.clock.stamp_ms);
+    let facts = later.record_facts().with_end(later.group.cluster.genesis, Some(end));
     now.new_record_facts(facts).map(Recovery::Records).into_iter().collect()
 }
 
 /// After a fork, either side may have removed a validator for a reason, so only those of both sides return.
 fn returning_validators(now: &State, backup: &State, later: &State) -> Vec<Recovery> {
-    let mut set = later.validators.set.clone();
+    let mut set = later.records.validators.set.clone();
     set.retain(|it| {
-        !now.meta.has_seat(it.node) && (later.includes(backup) || backup.validators.get(&it.node).is_some())
+        !now.group.has_seat(it.node) && (later.includes(backup) || backup.records.validators.get(&it.node).is_some())
     });
     if set.is_empty() { Vec::new() } else { Vec::from([Recovery::Validators(set)]) }
 }

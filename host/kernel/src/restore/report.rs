@@ -10,7 +10,7 @@ pub const PREVIOUS_FOLDER: &str = "the previous data folder";
 impl State {
     /// The report of the last restore, once an admin has confirmed it.
     pub fn confirmed_restore(&self) -> Option<&RestoreReport> {
-        self.meta.restored.as_ref()?.confirmed.as_ref()
+        self.restores.history.as_ref()?.confirmed.as_ref()
     }
 
     /// Whether all points that the last restore has issued again were earned after a time. After a fork, they can be of any age.
@@ -25,15 +25,11 @@ impl State {
         rows.flat_map(|row| if let Attachment::Differences(list) = &**row { list.as_slice() } else { &[] })
     }
 
-    pub(super) fn restore_report(&mut self) -> Option<&mut RestoreReport> {
-        self.meta.restored.as_mut()?.report.as_mut()
-    }
-
     /// Adds to the list of the restore. A command can call this once.
     pub(super) fn report_differences(&mut self, differences: Vec<Difference>, effects: &mut Effects) {
         if self.has(Feature::WholeRestoreReport) {
-            self.attach(Attachment::Differences(differences), effects);
-        } else if let Some(report) = self.restore_report() {
+            self.attachments.attach(effects.index, Attachment::Differences(differences));
+        } else if let Some(report) = self.restores.report_mut() {
             differences.into_iter().for_each(|difference| Finding::add(&mut report.findings, difference));
         }
     }

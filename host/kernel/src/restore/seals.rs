@@ -51,9 +51,9 @@ fn without_records(batch: &Batch, cluster: &ClusterId) -> Option<SealedBatch> {
 impl State {
     /// The newest first.
     fn latest_seals(&self) -> impl Iterator<Item = SealedBatch> {
-        let count = self.meta.settings.handed_out as usize * SEALS_PER_OPEN_BATCH;
-        let numbers = self.record_index.seals.values().rev().take(count);
-        numbers.filter_map(|number| without_records(self.batches.get(number)?, &self.meta.cluster))
+        let count = self.settings.active.handed_out as usize * SEALS_PER_OPEN_BATCH;
+        let numbers = self.records.index.seals.values().rev().take(count);
+        numbers.filter_map(|number| without_records(self.records.batches.get(number)?, &self.group.cluster))
     }
 
     fn kept_seals(&self) -> impl Iterator<Item = &SealedBatch> {

@@ -1,6 +1,5 @@
 //! Who may do what: [`operators`] with their roles, [`permits`], and requests that people have [`signed`].
 
-pub mod attachments;
 pub mod idempotency;
 pub mod operators;
 pub mod permits;

@@ -1,4 +1,5 @@
-//! The group of supers: who has a seat ([`roster`]), who may get one ([`permits`](super::access::permits)), and a [`restore`](crate::restore) from a [`backup`](crate::restore::backup).
+//! The group of supers: who has a seat ([`roster`]), who leads ([`elections`], [`handover`]), and whether all have the
+//! same state ([`divergence`]).
 
 pub mod divergence;
 pub mod elections;

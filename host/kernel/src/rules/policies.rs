@@ -30,7 +30,7 @@ use crate::model::policies::{
 };
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, PolicyEventKind, PolicyStep,
-    Rejection, Reply, RoundId, RowWrite, Seat, State,
+    Rejection, Reply, RoundId, Seat, State,
 };
 
 pub mod change;
@@ -73,14 +73,14 @@ impl State {
         let row = &self.slot(slot).row;
         let has_open_batch = || {
             slot == Slot::Signing
-                && self.record_index.pending.iter().any(|batch| self.is_policy_of_batch(*batch, policy))
+                && self.records.index.pending.iter().any(|batch| self.is_policy_of_batch(*batch, policy))
         };
         row.policies().any(|used| used == *policy) || self.is_last_resort(slot, policy) || has_open_batch()
     }
 
     /// Whether the policy evaluates a batch.
     fn is_policy_of_batch(&self, batch: u64, policy: &Digest) -> bool {
-        self.batches.get(&batch).is_some_and(|batch| batch.policy == *policy)
+        self.records.batches.get(&batch).is_some_and(|batch| batch.policy == *policy)
     }
 
     /// The schema of a stored policy's memory.
@@ -90,27 +90,27 @@ impl State {
 
     /// Whether a new cluster still lacks the policy with which this slot decides its first round.
     pub fn lacks_first_policy(&self, slot: Slot) -> bool {
-        self.meta.settled == RoundId(0) && self.slot(slot).row.active.is_none()
+        self.rounds.settled == RoundId(0) && self.slot(slot).row.active.is_none()
     }
 
     /// The earliest round from which an activation can apply.
     fn earliest_activation(&self, slot: Slot, emergency: bool) -> Result<RoundId, Rejection> {
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         if emergency && settings.notice_always == 1 {
             let what =
                 "emergency: the setting guardrails.notice_always allows none; leave it out, or change the setting";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Rejection::malformed(what));
         }
 
         // The founder's policies must decide the first round. They need no notice, because no settlement with another
         // policy can be in flight before the first round is settled.
         if self.lacks_first_policy(slot) {
-            return Ok(self.meta.settled.next());
+            return Ok(self.rounds.settled.next());
         }
 
         // An empty slot needs no notice period: no active policy is replaced.
         let notice = if emergency || self.slot(slot).row.active.is_none() { 0 } else { settings.notice_rounds };
-        Ok(self.meta.settled.plus(notice.max(NOTICE_ROUNDS)))
+        Ok(self.rounds.settled.plus(notice.max(NOTICE_ROUNDS)))
     }
 
     /// Checks that a policy is staged and approved, and that enough supers and validators have compiled it.
@@ -119,13 +119,14 @@ impl State {
         self.check_approved(&policy)?;
 
         // A majority is enough, so that a super that is down cannot block a change.
-        let seats = &self.meta.seats;
+        let seats = &self.group.seats;
         let missing: Vec<Seat> = seats.iter().map(|s| s.seat).filter(|seat| !row.ready_seats.contains(seat)).collect();
         if (seats.len() - missing.len()) * 2 <= seats.len() {
             return Err(Rejection::NotReady { missing });
         }
 
-        let ready_validators = row.ready_validators.iter().filter(|node| self.validators.get(node).is_some()).count();
+        let ready_validators =
+            row.ready_validators.iter().filter(|node| self.records.validators.get(node).is_some()).count();
         if slot == Slot::Signing && ready_validators < self.quorum() {
             return Err(Rejection::ValidatorsNotReady { ready: ready_validators as u32, needed: self.quorum() as u32 });
         }
@@ -176,7 +177,7 @@ impl State {
             return Ok(reply);
         }
 
-        self.slot_mut(slot).row.forget_rollback_of(policy);
+        self.policies.row_mut(slot).forget_rollback_of(policy);
         self.schedule(
             slot,
             ScheduledActivation { emergency, ..ScheduledActivation::activation(round, policy) },
@@ -185,7 +186,7 @@ impl State {
         );
         if self.lacks_first_policy(slot) {
             // This does nothing if the operator asked for a later round.
-            self.activate_scheduled(slot, self.meta.settled.next(), effects);
+            self.activate_scheduled(slot, self.rounds.settled.next(), effects);
         }
         Ok(reply)
     }
@@ -204,18 +205,17 @@ impl State {
         effects: &mut Effects,
     ) {
         let forgets_replaced_rollback = self.has(Feature::OneStepRollback);
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         let cancelled = row.scheduled.replace(scheduled);
         if forgets_replaced_rollback {
             row.last_rollback = row.completed_rollback().cloned();
         }
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
 
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
             effects.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
-            self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, effects);
+            self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() });
             if scheduled.is_rollback {
-                self.reopen_file_edit(slot, cancelled.policy);
+                self.settings.reopen_file_edit(slot, cancelled.policy);
             }
         }
 

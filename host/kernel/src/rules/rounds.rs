@@ -1,8 +1,9 @@
-//! The end of a round. Begin with [`settle`], which lists the steps.
+//! The end of a round. The leader [`calls`] the policies, and every super applies their answers in [`settle`], which
+//! lists the steps.
 //!
 //! `observations` stores what the supers saw. [`standings`] applies the ban policy's answer, and `pay` that of the
-//! reward policy. The [`guardrails`](super::standing::guardrails) limit both answers, and [`exceptions`] records where a member's result differs
-//! from them.
+//! reward policy. [`exceptions`] records where a member's result differs from them. Afterwards, each follower gets its
+//! [`status`].
 
 pub mod accept;
 mod answers;

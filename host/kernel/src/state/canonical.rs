@@ -15,13 +15,13 @@ impl State {
         }
 
         let mut all = Vec::with_capacity(1 << 14);
-        add(&mut all, &self.meta);
+        add(&mut all, &self.meta());
         for (node, member) in self.members.iter() {
             add(&mut all, node);
             add(&mut all, &*member.profile);
-            add(&mut all, &member.hot);
+            add(&mut all, &*member.hot);
         }
-        self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, wallet)));
+        self.ledger.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, wallet)));
 
         // Before the first check is staged, the bytes are those of releases without that slot.
         let is_stored = |slot: &Slot| *slot != Slot::Check || self.slot(*slot).row != SlotRow::default();
@@ -36,8 +36,8 @@ impl State {
             add(&mut all, row);
         });
 
-        add(&mut all, &self.validators);
-        for batch in self.batches.values() {
+        add(&mut all, &self.records.validators);
+        for batch in self.records.batches.values() {
             let sealed = batch.sealed.as_ref().map(|sealed| (sealed.log_index, sealed.set_version, sealed.root));
             add(
                 &mut all,
@@ -54,13 +54,13 @@ impl State {
         }
 
         // Before the first key is used, the bytes are those of releases without keys.
-        self.answered_requests.iter().for_each(|(index, answered)| {
+        self.access.answered.iter().for_each(|(index, answered)| {
             add(&mut all, index);
             add(&mut all, answered);
         });
-        self.payouts.values().for_each(|payout| add(&mut all, payout));
+        self.ledger.payouts.values().for_each(|payout| add(&mut all, payout));
         self.attachments.iter().for_each(|(index, attachment)| add(&mut all, &(index, &**attachment)));
-        self.usage.iter().for_each(|(key, usage)| add(&mut all, &(key.day, key.author, usage)));
+        self.records.usage.iter().for_each(|(key, usage)| add(&mut all, &(key.day, key.author, usage)));
         all
     }
 

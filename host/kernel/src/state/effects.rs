@@ -1,12 +1,14 @@
 //! The rows and events that a command produces while it is applied.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::State;
-use crate::base::limits::BLOCK_MEMBERS;
-use crate::model::members::{Hot, Member};
-use crate::model::policies::{MemoryPlace, Slot};
-use crate::{Author, ChangeLogEntry, ClusterEvent, LedgerLine, LogIndex, MemberNumber, Move, NodeId, Points, RowWrite};
+use crate::model::members::{OutageRow, PastOwner};
+use crate::model::points::PayoutRow;
+use crate::model::standing::BanRecord;
+use crate::{
+    Author, ChangeLogEntry, ClusterEvent, LedgerLine, LogIndex, Move, Outcome, Points, Rejection, Reply, RoundRecord,
+    RowWrite,
+};
 
 /// The purpose for which a command is applied. No decision depends on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -14,33 +16,23 @@ pub(crate) enum Mode {
     /// The outcome is stored.
     #[default]
     Stored,
-    /// The state is exact, but the writes are incomplete. The columns of a round's record have the order of the queue.
+    /// The state is exact, but the writes have only rows of history. The columns of a round's record have the order of
+    /// the queue.
     Replayed,
     /// Like `Replayed`, but no digests, uptimes and numbers of bans are computed, and changes of memory are not deflated.
     Simulated,
 }
 
-/// The rows that many commands change: the meta row, and blocks of members. They are large, and only their last copy is
-/// stored, so commands that are stored together write them once.
-#[derive(Debug, Default)]
-pub struct SharedRows {
-    member_blocks: BTreeSet<u32>,
-}
-
-/// Collects the effects of one command, apart from the change of the state.
+/// Collects the effects of one command, apart from the change of the state. Rules add only rows of history.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
     pub(crate) index: LogIndex,
     pub(crate) mode: Mode,
     /// Who asked for the command, for its lines in the change log.
     pub(crate) author: Option<Author>,
-    pub(crate) writes: Vec<RowWrite>,
     pub(crate) events: Vec<ClusterEvent>,
-    /// By block: whether [`Effects::store_hot`] has marked one of its members.
-    changed_blocks: Vec<bool>,
-    /// Blocks of policy memory in which rows were cleared: slot, place and the block's number.
-    /// They are stored once, at the end, because one command can clear many rows of a block.
-    pub(crate) cleared_blocks: BTreeSet<(Slot, MemoryPlace, u32)>,
+    writes: Vec<RowWrite>,
+    round: Option<Box<RoundRecord>>,
     line_count: u32,
     change_count: u32,
 }
@@ -54,26 +46,6 @@ impl Effects {
     /// the commands that the real state has accepted.
     pub(crate) fn checks_tags(&self) -> bool {
         self.mode != Mode::Simulated
-    }
-
-    /// Marks a member as changed, so that the part of it that changes each round is stored.
-    pub(crate) fn store_hot(&mut self, number: MemberNumber) {
-        if self.mode != Mode::Stored {
-            return;
-        }
-
-        let block = (number.0 / BLOCK_MEMBERS) as usize;
-        if let Some(is_changed) = self.changed_blocks.get_mut(block) {
-            *is_changed = true;
-        } else {
-            self.changed_blocks.resize(block, false);
-            self.changed_blocks.push(true);
-        }
-    }
-
-    /// Stores the part of a member that does not change in every round.
-    pub(crate) fn store_profile(&mut self, node: NodeId, member: &Member) {
-        self.writes.push(RowWrite::Profile(node, Some(Box::new((*member.profile).clone()))));
     }
 
     /// Adds a line to the ledger. A line without points is skipped.
@@ -105,75 +77,46 @@ impl Effects {
         self.events.push(ClusterEvent::Moved(Box::new(moved.clone())));
         self.writes.push(RowWrite::Move(Box::new(moved)));
     }
-}
 
-impl State {
-    /// Adds the meta row, and the blocks of members that commands have marked.
-    pub fn write_shared(&self, shared: SharedRows, writes: &mut Vec<RowWrite>) {
-        let changed = shared.member_blocks;
-        // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
-        // much faster than a lookup of each.
-        if let Some(last) = changed.last().filter(|_| changed.len() * BLOCK_MEMBERS as usize >= self.members.len()) {
-            let mut blocks = vec![Vec::new(); *last as usize + 1];
-            for member in self.members.values() {
-                let number = member.profile.summary().number;
-                if let Some(rows) = blocks.get_mut((number.0 / BLOCK_MEMBERS) as usize) {
-                    rows.push((number, &member.hot));
-                }
-            }
-
-            for block in changed {
-                let Some(rows) = blocks.get_mut(block as usize) else { continue };
-                rows.sort_unstable_by_key(|(number, _)| *number);
-                writes.push(RowWrite::Hot(block, rows.iter().map(|(number, hot)| (*number, (*hot).clone())).collect()));
-            }
-        } else {
-            writes.extend(changed.into_iter().map(|block| RowWrite::Hot(block, self.block(block))));
-        }
-
-        writes.push(RowWrite::Meta(Box::new(self.meta.clone())));
+    /// The changes of standing so far.
+    pub(crate) fn moves(&self) -> impl Iterator<Item = &Move> {
+        self.writes.iter().filter_map(|write| if let RowWrite::Move(moved) = write { Some(&**moved) } else { None })
     }
 
-    /// Once a command is applied, adds the blocks of policy memory that it has marked, and notes those of members.
-    pub(crate) fn store_blocks(&self, effects: &mut Effects, shared: &mut SharedRows) {
-        let marks = (0..).zip(&effects.changed_blocks);
-        shared.member_blocks.extend(marks.filter(|(_, is_changed)| **is_changed).map(|(block, _)| block));
-        for (slot, place, block) in core::mem::take(&mut effects.cleared_blocks) {
-            let bytes = self.slot(slot).memory_at(place).and_then(|memory| memory.blocks.get(&block)).cloned();
-            effects.writes.push(RowWrite::Memory { slot, place, block, bytes });
+    pub(crate) fn add_ban(&mut self, ban: BanRecord) {
+        self.writes.push(RowWrite::Ban(Box::new(ban)));
+    }
+
+    pub(crate) fn add_outage(&mut self, outage: OutageRow) {
+        self.writes.push(RowWrite::Outage(Box::new(outage)));
+    }
+
+    pub(crate) fn add_past_owner(&mut self, owner: PastOwner) {
+        self.writes.push(RowWrite::PastOwner(Box::new(owner)));
+    }
+
+    pub(crate) fn add_payout_rows(&mut self, payout: u32, rows: Arc<[PayoutRow]>) {
+        self.writes.push(RowWrite::PayoutRows(payout, rows));
+    }
+
+    pub(crate) fn add_round(&mut self, record: RoundRecord) {
+        self.round = Some(Box::new(record));
+    }
+
+    pub(super) fn is_stored(&self) -> bool {
+        self.mode == Mode::Stored
+    }
+
+    /// Adds a changed row of the state. A replay does not even build it.
+    pub(super) fn store(&mut self, row: impl FnOnce() -> RowWrite) {
+        if self.is_stored() {
+            self.writes.push(row());
         }
     }
 
-    fn block(&self, block: u32) -> Vec<(MemberNumber, Hot)> {
-        let first = block.saturating_mul(BLOCK_MEMBERS);
-        let range = MemberNumber(first)..MemberNumber(first.saturating_add(BLOCK_MEMBERS));
-        let nodes = self.numbers.range(range);
-        nodes.filter_map(|(number, node)| self.members.get(node).map(|m| (*number, m.hot.clone()))).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::transcripts::world::World;
-    use crate::{Command, Settings};
-
-    #[test]
-    fn commands_that_are_stored_together_write_each_block_once() {
-        let mut world = World::create(Settings { joins_group_round: 1_000, ..Settings::default() }, &[]);
-        let mut shared = SharedRows::default();
-        let mut writes = Vec::new();
-        for number in 0..=BLOCK_MEMBERS {
-            let index = LogIndex(100 + u64::from(number));
-            let join = world.join(&format!("n{number}"));
-            let outcome = world.state.apply_together(index, &Command::Join(join), &mut shared);
-            outcome.reply.unwrap();
-            writes.extend(outcome.writes);
-        }
-
-        world.state.write_shared(shared, &mut writes);
-        assert_eq!(writes.iter().filter(|write| matches!(write, RowWrite::Hot(..) | RowWrite::Meta(_))).count(), 3);
-        world.stored_rows.store(&writes);
-        assert!(world.stored_rows.load() == world.state);
+    pub(crate) fn into_outcome(mut self, reply: Result<Reply, Rejection>) -> Outcome {
+        // The store dates a replaced key by the record that follows it.
+        self.writes.extend(self.round.map(RowWrite::Round));
+        Outcome { reply, writes: self.writes, events: self.events }
     }
 }

@@ -1,14 +1,15 @@
 //! What the rules of several subjects read from the state. A query that only its own subject and later ones need stands
 //! with the rules.
 
-pub mod access;
-pub mod approvals;
-pub mod checks;
-pub mod group;
-pub mod members;
-pub mod points;
-pub mod policies;
-pub mod records;
-pub mod restore;
-pub mod rounds;
-pub mod settings;
+mod access;
+mod approvals;
+mod checks;
+mod group;
+mod members;
+mod points;
+mod policies;
+mod records;
+mod restore;
+mod rounds;
+mod settings;
+mod time;

@@ -66,14 +66,15 @@ fn partial_report(world: &World, words: &Words<'_>) -> Result<PartialReport, Str
         results.extend(words.plain(0)?.match_indices('r').map(|(at, _)| (at, refused)));
     }
 
-    if letters.len() != world.state.queue.len() {
-        return Err(format!("the queue has {} members", world.state.queue.len()));
+    if letters.len() != world.state.members.queue.len() {
+        return Err(format!("the queue has {} members", world.state.members.queue.len()));
     }
 
     let mut partial = checked(0, &letters);
     for (at, result) in results {
         partial.checks.as_mut().unwrap().columns.set(at, result);
     }
-    partial.open_since_ms = if words.has("restarted") { world.now_ms } else { world.state.meta.seats[0].open_since_ms };
+    partial.open_since_ms =
+        if words.has("restarted") { world.now_ms } else { world.state.group.seats[0].open_since_ms };
     Ok(partial)
 }

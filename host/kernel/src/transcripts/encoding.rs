@@ -239,7 +239,7 @@ fn rows_without_the_latest_fields_can_be_read() {
     let bytes = without(&hot, (&[0x95], &[0x94]), &[0]);
     assert_eq!(minicbor::decode::<Hot>(&bytes).unwrap(), hot);
 
-    let created = World::at_level(FeatureLevel(0), Settings::legacy_defaults(), &[]).state.meta;
+    let created = World::at_level(FeatureLevel(0), Settings::legacy_defaults(), &[]).state.meta();
     let bytes = without(&created.seats[0], (&[0x87], &[0x86]), &[0]);
     assert_eq!(minicbor::decode::<SeatRow>(&bytes).unwrap(), created.seats[0]);
     let meta = Meta { seats: Vec::new(), ..created };

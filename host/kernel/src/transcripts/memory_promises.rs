@@ -139,7 +139,7 @@ impl Run {
         }
         past.was_warned |= is_memory_lost;
 
-        world.now_ms = world.state.meta.stamp_ms;
+        world.now_ms = world.state.clock.stamp_ms;
         world.start_restored();
         world.operate("", Operation::ConfirmRestore).reply.unwrap();
         for name in MEMBERS {
@@ -167,7 +167,7 @@ impl Run {
             world.apply(Command::Operate(operate)).reply
         };
         let value = FileValue::Policy(policy.digest());
-        let mut reading = FileReading::new(self.world.state.meta.seats[0].holder.node, &[]);
+        let mut reading = FileReading::new(self.world.state.group.seats[0].holder.node, &[]);
         reading.entries.insert(FileKey::Policy(self.slot), FileEntry { written: value.clone(), effective: value });
         by_file(&mut self.world, Operation::ReadFile(Box::new(reading))).unwrap();
 
@@ -186,7 +186,7 @@ impl Run {
         let has_credit = state.active(self.slot).is_some_and(|(_, row)| row.description.name.starts_with("credit"));
         self.rounds += 1;
         for (member, is_up) in MEMBERS.into_iter().zip(is_up) {
-            if has_credit && fault.is_none() && is_up && state.queue.contains(&node(member)) {
+            if has_credit && fault.is_none() && is_up && state.members.queue.contains(&node(member)) {
                 self.past.answers.insert((member, self.rounds));
             }
         }

@@ -44,7 +44,12 @@ fn new_cluster() -> World {
 fn paid(world: &World, writes: &[RowWrite]) -> Vec<(NodeId, i64)> {
     let record = writes.iter().find_map(|write| if let RowWrite::Round(record) = write { Some(record) } else { None });
     let record = record.unwrap();
-    record.members.iter().zip(&record.points).map(|(number, points)| (world.state.numbers[number], *points)).collect()
+    record
+        .members
+        .iter()
+        .zip(&record.points)
+        .map(|(number, points)| (world.state.members.numbers[number], *points))
+        .collect()
 }
 
 impl Twins {
@@ -53,7 +58,7 @@ impl Twins {
     }
 
     fn settled(&self) -> u64 {
-        self.wrong.state.meta.settled.0
+        self.wrong.state.rounds.settled.0
     }
 
     /// Settles a round in both clusters. One member is down, a different one each time.
@@ -90,7 +95,7 @@ impl Twins {
     fn activate_wrong_policy(&mut self, policy_name: &str) -> RoundId {
         self.wrong.stage(policy_name, true);
         self.wrong.operate("", PolicyUpload::native(policy_name).activation()).reply.unwrap();
-        self.wrong.state.meta.settled.plus(2)
+        self.wrong.state.rounds.settled.plus(2)
     }
 
     /// Compensates the points that were not paid.
@@ -113,12 +118,12 @@ impl Twins {
         };
 
         assert_eq!(members(&self.wrong.state), members(&self.right.state));
-        assert_eq!(self.wrong.state.queue, self.right.state.queue);
+        assert_eq!(self.wrong.state.members.queue, self.right.state.members.queue);
         for slot in Slot::ALL {
             assert_eq!(self.wrong.state.slot(slot).row.active, self.right.state.slot(slot).row.active);
         }
-        assert_eq!(self.wrong.state.meta.treasury, self.right.state.meta.treasury);
-        assert_eq!(self.wrong.state.meta.tariff, self.right.state.meta.tariff);
+        assert_eq!(self.wrong.state.ledger.treasury, self.right.state.ledger.treasury);
+        assert_eq!(self.wrong.state.policies.tariff, self.right.state.policies.tariff);
     }
 
     fn excluded_count(&self) -> usize {
@@ -168,16 +173,16 @@ fn a_policy_that_suspends_members_one_by_one_is_limited_and_can_be_undone() {
 fn a_policy_that_pays_too_much_pays_nothing_and_can_be_undone() {
     let mut twins = Twins::new();
     twins.settle_until(WRONG_FROM - 2);
-    let before = twins.wrong.state.meta.issued;
+    let before = twins.wrong.state.ledger.issued;
     let from = twins.activate_wrong_policy("all:1000000000000");
     twins.settle_until(from.0 - 1);
-    let issued = twins.wrong.state.meta.issued;
+    let issued = twins.wrong.state.ledger.issued;
     assert!(issued > before);
 
     twins.settle_until(from.0 + 2);
     twins.wrong.operate("wrong", Operation::Rollback(Slot::Reward)).reply.unwrap();
     twins.settle_until(from.0 + 3);
-    assert_eq!(twins.wrong.state.meta.issued, issued, "the wrong policy issued points");
+    assert_eq!(twins.wrong.state.ledger.issued, issued, "the wrong policy issued points");
     assert_eq!(
         twins.wrong.state.slot(Slot::Reward).row.active,
         Some(policy("flat:10")),

@@ -52,7 +52,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
                 // Several network groups in one /48.
                 bytes[7] = random.below(3) as u8;
             }
-            if world.state.meta.level >= FeatureLevel::SIX && random.below(16) == 0 {
+            if world.state.settings.level >= FeatureLevel::SIX && random.below(16) == 0 {
                 command = payout_command(&world, &mut random);
             }
 
@@ -62,7 +62,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
                 *case_counts.entry(case).or_default() += 1;
             }
 
-            if step % 20 == 0 && world.state.meta.settings_next.is_none() {
+            if step % 20 == 0 && world.state.settings.next.is_none() {
                 for (case, compare) in comparisons {
                     *case_counts.entry(case).or_default() += u32::from(compare(&world, &mut random) > 0);
                 }
@@ -88,8 +88,8 @@ fn payout_command(world: &World, random: &mut Random) -> Command {
             let value = ["any", "ethereum"][random.index(2)].into();
             Operation::ChangeSettings(vec![SettingChange { key: "payouts.addresses".into(), value }])
         }
-        2 if !state.payouts.is_empty() => {
-            let payout = state.payouts.values().nth(random.index(state.payouts.len())).unwrap();
+        2 if !state.ledger.payouts.is_empty() => {
+            let payout = state.ledger.payouts.values().nth(random.index(state.ledger.payouts.len())).unwrap();
             let rows = (0..).zip(world.stored_rows.payout_rows[&payout.number].iter().cloned());
             Operation::ReturnPayout { name: payout.name.clone(), rows: rows.filter(|_| random.below(2) == 0).collect() }
         }
@@ -104,7 +104,7 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
     let mut request = PayoutRequest::new(&format!("with-{}", random.below(50)), random.below(30));
     if random.below(2) == 0 {
         let limits = state.members.values().map(|member| (member.profile.number, Points(random.below(100) as i64)));
-        request.until = Some(CutOff::new(state.meta.stamp_ms, state.payouts.len() as u32, limits));
+        request.until = Some(CutOff::new(state.clock.stamp_ms, state.ledger.payouts.len() as u32, limits));
     }
 
     let mut request = crate::rules::points::payout::tests::previewed(state, request);
@@ -118,7 +118,7 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
 fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Option<&'static str> {
     let refusal = outcome.reply.as_ref().err();
     if let Command::Join(join) = command {
-        let cluster = state.meta.cluster.to_string();
+        let cluster = state.group.cluster.to_string();
         let source_port = join.port;
         let hello = Hello {
             cluster,
@@ -188,7 +188,10 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         // Time passes before the command applies, so more signed requests may have expired. A dry run at that time must
         // name every removal. Raising the level to 0 only advances the time.
         let mut later = state.clone();
-        later.apply(LogIndex(state.meta.applied.0 + 1), &testing::raise_level(FeatureLevel(0), *now_ms)).reply.unwrap();
+        later
+            .apply(LogIndex(state.group.applied.0 + 1), &testing::raise_level(FeatureLevel(0), *now_ms))
+            .reply
+            .unwrap();
         assert_eq!(later.absent_members(*days).collect::<Vec<_>>(), removed);
         if removed.is_empty() { None } else { Some("removal") }
     } else if let Operation::ChangeSettings(changes) = operation {
@@ -237,10 +240,10 @@ fn compare_bans(world: &World, random: &mut Random) -> u64 {
 
 fn compare_versions(world: &World, _: &mut Random) -> u64 {
     let (effect, mut changed) = preview_and_change(world, Settings::ACCEPT_VERSIONS, ">=0.2, <0.3");
-    while changed.state.meta.settings.accept_versions == world.state.meta.settings.accept_versions {
+    while changed.state.settings.active.accept_versions == world.state.settings.active.accept_versions {
         settle(&mut changed);
     }
-    let first = changed.state.meta.settled.next();
+    let first = changed.state.rounds.settled.next();
     assert!(effect.members == 0 || effect.text.contains(&format!("from round {first} on")), "{effect:?} {first}");
 
     let mut unchanged = copy(world);
@@ -257,7 +260,7 @@ fn compare_queue(world: &World, random: &mut Random) -> u64 {
     let limit = 1 + random.below(40);
     let (effect, mut changed) = preview_and_change(world, "guardrails.members", limit);
     settle(&mut changed);
-    assert_eq!(effect.members, (changed.state.queue.len() as u64).saturating_sub(limit), "{effect:?}");
+    assert_eq!(effect.members, (changed.state.members.queue.len() as u64).saturating_sub(limit), "{effect:?}");
     assert!(effect.members == 0 || is_full(&changed, Ip::V4([127, 0, 0, 1])));
     effect.members
 }
@@ -268,8 +271,8 @@ fn compare_networks(world: &World, random: &mut Random) -> u64 {
 
     // A network has more members than a limit if it is full at the next higher limit.
     let mut higher = copy(world);
-    higher.state.meta.settings.group_members = limit + 1;
-    higher.state.meta.settings.rows_factor = 100;
+    higher.state.settings.for_test().active.group_members = limit + 1;
+    higher.state.settings.for_test().active.rows_factor = 100;
 
     let mut known = BTreeMap::new();
     let holders = world.state.members.values().filter(|member| world.state.holds_place(member));
@@ -284,11 +287,14 @@ fn compare_points(world: &World, random: &mut Random) -> u64 {
     let mut unchanged = copy(world);
     let mut limited = copy(world);
     let limit = random.below(20);
-    limited.state.meta.settings.points_member = limit;
+    limited.state.settings.for_test().active.points_member = limit;
     let [paid, cut] = [&mut unchanged, &mut limited].map(settle);
     let has_paid = paid.writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 > 0));
     let state = &unchanged.state;
-    if !has_paid || state.meta.policy_usage.is_none() || state.active(Slot::Reward).is_none() || state.queue.is_empty()
+    if !has_paid
+        || state.policies.usage.is_none()
+        || state.active(Slot::Reward).is_none()
+        || state.members.queue.is_empty()
     {
         return 0;
     }
@@ -302,12 +308,12 @@ fn compare_points(world: &World, random: &mut Random) -> u64 {
 /// A world with the same state. Commands go directly to that state.
 fn copy(world: &World) -> World {
     let mut copy = World::default();
-    (copy.state, copy.term, copy.now_ms) = (world.state.clone(), world.term, world.state.meta.stamp_ms);
+    (copy.state, copy.term, copy.now_ms) = (world.state.clone(), world.term, world.state.clock.stamp_ms);
     copy
 }
 
 fn apply(world: &mut World, command: &Command) -> Outcome {
-    world.state.apply(LogIndex(world.state.meta.applied.0 + 1), command)
+    world.state.apply(LogIndex(world.state.group.applied.0 + 1), command)
 }
 
 /// The previewed effect of a setting, and a copy of the world in which an operator has changed it.
@@ -340,7 +346,7 @@ fn is_outdated(world: &mut World, node: NodeId, version: ProtocolVersion) -> boo
 /// Whether a new key from this address is rejected at capacity.
 fn is_full(world: &World, ip: Ip) -> bool {
     let mut world = copy(world);
-    world.state.meta.group_joins.clear();
+    world.state.members.for_test().group_joins.clear();
     let join = Join { ip, ..world.join("new") };
     matches!(apply(&mut world, &Command::Join(join)).reply, Err(Rejection::Full { .. }))
 }

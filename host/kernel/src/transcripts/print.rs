@@ -33,7 +33,7 @@ pub(crate) fn outcome(world: &World, outcome: &Outcome, short: bool) -> Vec<Stri
 
     match &outcome.reply {
         Ok(Reply::Settled { .. }) => {
-            let round = format!("{}: ", world.state.meta.settled);
+            let round = format!("{}: ", world.state.rounds.settled);
             lines.into_iter().map(|line| format!("{round}{line}")).collect()
         }
         reply => {
@@ -170,7 +170,7 @@ pub(crate) fn member(state: &State, node: &NodeId) -> String {
         text += &format!(", probation {}", hot.probation_left);
     }
 
-    let wallet = state.wallets.get(node).map_or(0, |wallet| wallet.balance.0);
+    let wallet = state.ledger.wallets.get(node).map_or(0, |wallet| wallet.balance.0);
     text +=
         &format!(", age {}, earned {}, wallet {wallet}, {:?}, {}", hot.age, hot.earned, hot.queue_state, hot.presence);
 

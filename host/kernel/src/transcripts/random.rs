@@ -78,7 +78,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     let mut world = World::at_level(level_at(0), settings, &["flat", "strikes:1,2,3,4"]);
     let mut case_counts: BTreeMap<&'static str, u32> = BTreeMap::new();
     for step in 0..commands() {
-        if world.state.meta.level < level_at(step) {
+        if world.state.settings.level < level_at(step) {
             world.raise_level(level_at(step));
         }
 
@@ -266,7 +266,7 @@ impl CommandGenerator {
             }
             95..99 => self.policy_command(world),
             _ if self.one_in(3) => {
-                let index = (world.state.meta.membership_index.0 + self.below(4)).saturating_sub(1);
+                let index = (world.state.group.membership_index.0 + self.below(4)).saturating_sub(1);
                 let count = self.choose(&[0, 1, 1, 1, 1, 1, 2, 2, 3, 8, 9]);
                 testing::update_supers(index, (0..count).map(|_| self.random_super()).collect(), now_ms)
             }
@@ -284,7 +284,7 @@ impl CommandGenerator {
     fn settle(&mut self, world: &World) -> Settle {
         let mostly_up = self.choose(&[3, 10, 50]);
         let mut observed = SimulatedRound::default();
-        for node in world.state.queue.iter() {
+        for node in world.state.members.queue.iter() {
             if self.one_in(mostly_up) {
                 let missing = if self.one_in(5) { &mut observed.unknown } else { &mut observed.down };
                 missing.insert(*node);
@@ -378,7 +378,7 @@ impl CommandGenerator {
 
         let ahead = if self.one_in(10) { self.below(200_000_000) } else { 600_000 };
         let to = if self.one_in(3) { self.node() } else { node };
-        let expires_ms = world.state.meta.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
+        let expires_ms = world.state.clock.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
         Claim { expires_ms, to, digest, ..testing::claim(node, sequence, amount, world.now_ms) }
     }
 
@@ -388,7 +388,7 @@ impl CommandGenerator {
         let draws = [(); 3].map(|()| self.choose(&POLICIES));
         let policy_name =
             draws.into_iter().find(|name| world.state.policies.contains_key(&policy(name))).unwrap_or(draws[0]);
-        let settled = world.state.meta.settled;
+        let settled = world.state.rounds.settled;
 
         match self.below(14) {
             0 => Operation::AcceptRound,
@@ -513,7 +513,7 @@ impl CommandGenerator {
 fn missing_readiness(world: &World) -> Option<Ready> {
     POLICIES.into_iter().map(policy).find_map(|policy| {
         let ready = &world.state.policies.get(&policy)?.ready_seats;
-        let seat = world.state.meta.seats.iter().map(|row| row.seat).find(|seat| !ready.contains(seat))?;
+        let seat = world.state.group.seats.iter().map(|row| row.seat).find(|seat| !ready.contains(seat))?;
         Some(Ready { seat, policy })
     })
 }

@@ -116,7 +116,7 @@ impl Cluster {
     /// Applies a command to the cluster and its shadows, and compares them.
     fn apply(&mut self, command: Command) -> Outcome {
         let state = &self.world.state;
-        let index = LogIndex(state.meta.applied.0 + 1);
+        let index = LogIndex(state.group.applied.0 + 1);
         let differences = self
             .shadows
             .each_mut()
@@ -137,7 +137,7 @@ impl Cluster {
         for (shadow, difference) in self.shadows.iter_mut().zip(differences) {
             let place = format!("seed {}, entry {}, {kind}, slot {}", self.seed, index.0, shadow.slot());
             let tally = shadow.tally();
-            assert_eq!(tally.since.plus(tally.rounds), state.meta.settled, "{place}: a round is missing");
+            assert_eq!(tally.since.plus(tally.rounds), state.rounds.settled, "{place}: a round is missing");
             assert_eq!((tally.differing_members, tally.real), (0, tally.simulated), "{place}");
             assert_eq!(balances(&shadow.simulated), balances(state), "{place}");
 
@@ -180,7 +180,7 @@ impl Cluster {
 
     fn settle(&mut self) {
         let mut observed = SimulatedRound::default();
-        for node in self.world.state.queue.clone().iter() {
+        for node in self.world.state.members.queue.clone().iter() {
             match self.below(12) {
                 0 | 1 => observed.down.insert(*node),
                 2 => observed.unknown.insert(*node),
@@ -208,7 +208,7 @@ impl Cluster {
         let command = if self.generator.0.coin() {
             Command::OperateIf(OperateIf { tag, operate })
         } else {
-            let key = Digest::of(&self.world.state.meta.applied.0.to_be_bytes());
+            let key = Digest::of(&self.world.state.group.applied.0.to_be_bytes());
             Command::OperateOnce(Box::new(OperateOnce { key, request, tag: Some(tag), operate }))
         };
         self.apply(command);
@@ -222,20 +222,20 @@ impl Cluster {
         let keys = format!(r#"[{{"name":"a","key":"{}"}}]"#, id(APPROVER));
         let fields = format!(r#""version":1,"threshold":1,"keys":{keys},"require":["payouts"]"#);
         let list = sign(APPROVERS_TYPE, &[APPROVER], &payload(&self.world.state, &fields));
-        let now_ms = self.world.state.meta.stamp_ms;
+        let now_ms = self.world.state.clock.stamp_ms;
         self.apply(testing::operate(Operation::SetApprovers(list), "", now_ms)).reply.unwrap();
     }
 
     /// Stages a random policy, and gets all that its activation needs.
     fn prepare_policy(&mut self) -> PolicyUpload {
         let upload = PolicyUpload::native(self.choose(&POLICIES));
-        let seats: Vec<u8> = self.world.state.meta.seats.iter().map(|row| row.seat.0).collect();
+        let seats: Vec<u8> = self.world.state.group.seats.iter().map(|row| row.seat.0).collect();
         for command in upload.staging(&seats, self.world.now_ms) {
             self.apply(command);
         }
 
         let policy = upload.digest();
-        for validator in self.world.state.validators.keys() {
+        for validator in self.world.state.records.validators.keys() {
             self.apply(Command::PolicyReadiness(PolicyReadiness { validator, policy, error: None }));
         }
         self.submit(APPROVAL_TYPE, APPROVER, &format!(r#""slot":"{}","policy":"{policy}""#, upload.slot));
@@ -256,7 +256,7 @@ impl Cluster {
 
     /// If the payout needs approvals, members earn more before it is closed.
     fn close_payout(&mut self) {
-        let name = format!("p{}", self.world.state.meta.applied.0);
+        let name = format!("p{}", self.world.state.group.applied.0);
         let close = testing::operate(testing::close_payout(&self.world.state, &name, 0), "", self.world.now_ms);
         let Err(Rejection::Approval(ApprovalError::Requested { number, .. })) = self.apply(close.clone()).reply else {
             return;
@@ -272,7 +272,7 @@ impl Cluster {
     fn act_as_member(&mut self) {
         let number = self.choose(&KEYS);
         let node = id(number);
-        let sequence = self.world.state.meta.applied.0;
+        let sequence = self.world.state.group.applied.0;
         let amount = 1 + self.below(40);
 
         match self.below(6) {
@@ -293,7 +293,7 @@ impl Cluster {
         let number = self.choose(&KEYS);
         let validator = validator_id(number);
         let state = &self.world.state;
-        let now_ms = state.meta.stamp_ms;
+        let now_ms = state.clock.stamp_ms;
 
         match self.generator.0.below(6) {
             0 => drop(self.apply(Command::ValidatorConnected(ValidatorConnected { validator }))),
@@ -304,8 +304,10 @@ impl Cluster {
             2 => {
                 let statement = StatementTree::of(state).statement;
                 let signatures = signatures(state, STATEMENT_TYPE, &statement.payload());
-                let seal =
-                    SealStatement { signed: SignedStatement { statement, signatures }, previous: state.meta.statement };
+                let seal = SealStatement {
+                    signed: SignedStatement { statement, signatures },
+                    previous: state.ledger.statement,
+                };
                 self.apply(Command::SealStatement(Box::new(seal)));
             }
             3 => {
@@ -314,7 +316,7 @@ impl Cluster {
                 self.operate_with_tag(add_validator(number));
             }
             _ => {
-                let records = vec![submitted(&key(100), &state.meta.applied.0.to_string(), now_ms + 600_000)];
+                let records = vec![submitted(&key(100), &state.group.applied.0.to_string(), now_ms + 600_000)];
                 self.apply(Command::Order(Box::new(Order { now_ms, forwards: Vec::new(), records, via: None })));
                 self.seal_oldest_batch();
             }
@@ -323,39 +325,39 @@ impl Cluster {
 
     fn seal_oldest_batch(&mut self) {
         let state = &self.world.state;
-        let Some(number) = state.record_index.pending.first() else { return };
-        let batch = &state.batches[number];
+        let Some(number) = state.records.index.pending.first() else { return };
+        let batch = &state.records.batches[number];
         let codes = vec![0; batch.records.len()];
         let signatures = signatures(state, ATTESTATION_TYPE, &state.attestation(batch, &codes).unwrap().payload());
 
-        let set_version = state.validators.version;
+        let set_version = state.records.validators.version;
         let seal = Seal { batch: *number, attempt: batch.attempt, set_version, codes, signatures, times: None };
         self.apply(Command::Seal(Box::new(seal)));
     }
 
     fn apply_rare_command(&mut self) {
-        let meta = &self.world.state.meta;
+        let state = &self.world.state;
         let now_ms = self.world.now_ms;
         let ahead = ValidatorAhead {
             validator: validator_id(1),
-            checked: meta.settled,
+            checked: state.rounds.settled,
             is_replaced: false,
             now_ms,
             certificate: None,
         };
         let adjustment =
-            AdjustTime { now_ms, after: meta.time_changed_at(), jump_ms: 0, clocks: ClockOffsets::default() };
+            AdjustTime { now_ms, after: state.clock.time_changed_at(), jump_ms: 0, clocks: ClockOffsets::default() };
 
         let mut commands = vec![
             testing::create(testing::creation(node("super"), Settings::default(), now_ms)),
-            testing::start_term(meta.term.0 + 1, node("super"), now_ms),
+            testing::start_term(state.group.term.0 + 1, node("super"), now_ms),
             testing::update_supers(0, Vec::new(), now_ms),
             testing::raise_level(FeatureLevel::NEWEST, now_ms),
             Command::BannedHello(id(1)),
             Command::Unready(Unready { seat: Seat(0), policy: policy("flat"), reason: "out of memory".into() }),
             Command::AdjustTime(adjustment),
             Command::SpotChecks(SpotChecks { via: None, policy: policy("check"), results: Vec::new(), now_ms }),
-            Command::RenewAttempt(RenewAttempt { batch: meta.records.batch, attempt: 0, disputed: None }),
+            Command::RenewAttempt(RenewAttempt { batch: state.records.counters.batch, attempt: 0, disputed: None }),
             Command::AddRecordFacts(Box::<RecordFacts>::default()),
             Command::RecordsReturned(RecordSet::default()),
             Command::RecordBackup(RecordBackup { now_ms }),
@@ -373,8 +375,13 @@ fn shadow_of_active(state: &State, slot: Slot) -> Shadow {
 
 fn backtest_of_active(state: &State) -> (Recording, Run) {
     let score = Score::new(STEPS.into(), 0);
-    let run =
-        Run::on_history(state.clone(), state.active(Slot::Ban).unwrap(), &state.meta.settings, Rules::default(), score);
+    let run = Run::on_history(
+        state.clone(),
+        state.active(Slot::Ban).unwrap(),
+        &state.settings.active,
+        Rules::default(),
+        score,
+    );
     (Recording::new(state.clone()), run)
 }
 
@@ -382,7 +389,7 @@ fn backtest_of_active(state: &State) -> (Recording, Run) {
 fn decide(state: &State, inputs: DecisionInputs) -> Settle {
     let [ban, reward] = [Slot::Ban, Slot::Reward].map(|slot| {
         let row = &state.policies[&inputs.policy(slot)?];
-        let mut native = NativePolicy::parse(str::from_utf8(&state.components[&row.component]).unwrap());
+        let mut native = NativePolicy::parse(str::from_utf8(&state.policies.components[&row.component]).unwrap());
         native.description = row.description.clone();
         Some(native)
     });
@@ -393,7 +400,7 @@ fn decide(state: &State, inputs: DecisionInputs) -> Settle {
 /// The earned points of all members, and the points in all wallets.
 fn balances(state: &State) -> Vec<(NodeId, i64)> {
     let earned = state.members.iter().map(|(node, member)| (*node, member.hot.earned.0));
-    earned.chain(state.wallets.iter().map(|(key, wallet)| (*key, wallet.balance.0))).collect()
+    earned.chain(state.ledger.wallets.iter().map(|(key, wallet)| (*key, wallet.balance.0))).collect()
 }
 
 fn validator_id(number: u8) -> NodeId {
@@ -412,17 +419,17 @@ fn signature(number: u8, payload_type: &str, payload: &[u8]) -> Signature {
 /// The signatures of all validators of the set, in ascending order of key.
 fn signatures(state: &State, payload_type: &str, payload: &[u8]) -> Vec<(NodeId, Signature)> {
     let mut all = KEYS.map(|number| (validator_id(number), signature(number, payload_type, payload))).to_vec();
-    all.retain(|(node, _)| state.validators.get(node).is_some());
+    all.retain(|(node, _)| state.records.validators.get(node).is_some());
     all.sort_unstable_by_key(|(node, _)| *node);
     all
 }
 
 fn attest(state: &State, number: u8, root: Digest) -> SignedAttestation {
     let attestation = Attestation {
-        cluster: state.meta.cluster.clone(),
+        cluster: state.group.cluster.clone(),
         batch: 1,
         attempt: 0,
-        set_version: state.validators.version,
+        set_version: state.records.validators.version,
         policy: policy("sign"),
         first_sequence: 1,
         count: 1,

@@ -97,7 +97,7 @@ fn expand_names(text: &str) -> Vec<String> {
 
 impl ScriptRunner {
     pub(crate) fn level(&self) -> FeatureLevel {
-        self.world.state.meta.level
+        self.world.state.settings.level
     }
 
     fn change_validators(&mut self, times: u64) -> Result<Vec<String>, String> {
@@ -108,19 +108,19 @@ impl ScriptRunner {
             }
         }
 
-        let validators = &self.world.state.validators;
+        let validators = &self.world.state.records.validators;
         let (oldest, _) = validators.sets.first().ok_or("no set is known")?;
         Ok(vec![format!("the sets {oldest} to {} are known", validators.version)])
     }
 
     fn withdraw_set(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
-        let set = SetId { genesis: self.world.state.meta.cluster.genesis, version: words.number(0)? };
+        let set = SetId { genesis: self.world.state.group.cluster.genesis, version: words.number(0)? };
         let outcome = self.world.operate("", Operation::WithdrawSets(vec![set]));
         Ok(self.print(&outcome, false))
     }
 
     fn import_set(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
-        let mut genesis = self.world.state.meta.cluster.genesis;
+        let mut genesis = self.world.state.group.cluster.genesis;
         if words.plain(0)? == "earlier" {
             genesis.0[0] ^= 1;
         }
@@ -128,7 +128,9 @@ impl ScriptRunner {
         let outcome = self.world.operate("", Operation::ImportSets(vec![EarlierSets::new(genesis, sets)]));
 
         let mut lines = self.print(&outcome, false);
-        for (version, keys) in self.world.state.validators.earlier.iter().flatten().flat_map(|earlier| &earlier.sets) {
+        for (version, keys) in
+            self.world.state.records.validators.earlier.iter().flatten().flat_map(|earlier| &earlier.sets)
+        {
             lines.push(format!(
                 "earlier set {version}: {}",
                 keys.iter().copied().map(name).collect::<Vec<_>>().join(" ")
@@ -216,24 +218,26 @@ impl ScriptRunner {
                 Ok(Vec::new())
             }
             "show" => Ok(words.all_nodes().iter().map(|node| print::member(&self.world.state, node)).collect()),
-            "queue" => Ok(vec![self.world.state.queue.iter().map(|node| name(*node)).collect::<Vec<_>>().join(" ")]),
+            "queue" => {
+                Ok(vec![self.world.state.members.queue.iter().map(|node| name(*node)).collect::<Vec<_>>().join(" ")])
+            }
             "treasury" => {
-                let meta = &self.world.state.meta;
-                let tariff = meta.tariff;
+                let state = &self.world.state;
+                let tariff = state.policies.tariff;
                 Ok(vec![format!(
                     "treasury {}, issued {}, wallets {}, tariff {} bp at least {}",
-                    meta.treasury,
-                    meta.issued,
-                    self.world.state.wallets.len(),
+                    state.ledger.treasury,
+                    state.ledger.issued,
+                    self.world.state.ledger.wallets.len(),
                     tariff.overclaim_bp,
                     tariff.overclaim_min
                 )])
             }
             "settings" => {
-                let meta = &self.world.state.meta;
-                let value = |key: &&str| format!("{key} {}", meta.settings.value(key).unwrap_or_default());
+                let state = &self.world.state;
+                let value = |key: &&str| format!("{key} {}", state.settings.active.value(key).unwrap_or_default());
                 let values: Vec<String> = words.plain.iter().map(value).collect();
-                Ok(vec![format!("version {}: {}", meta.settings_version, values.join(", "))])
+                Ok(vec![format!("version {}: {}", state.settings.version, values.join(", "))])
             }
             "uptime" => {
                 let state = &self.world.state;
@@ -242,8 +246,13 @@ impl ScriptRunner {
             }
             "trusted" => {
                 let state = &self.world.state;
-                let up = state.queue.iter().filter(|node| state.members[*node].hot.trusted_up).map(|node| name(*node));
-                Ok(vec![format!("round {}: {}", state.meta.trusted, up.collect::<Vec<_>>().join(" "))])
+                let up = state
+                    .members
+                    .queue
+                    .iter()
+                    .filter(|node| state.members[*node].hot.trusted_up)
+                    .map(|node| name(*node));
+                Ok(vec![format!("round {}: {}", state.rounds.trusted, up.collect::<Vec<_>>().join(" "))])
             }
             _ => self.operate(command, &words),
         }
@@ -419,7 +428,7 @@ impl ScriptRunner {
         match words.plain(0)? {
             "round" => (settle.round, settle.report.round) = (settle.round.next(), settle.round.next()),
             "again" => {
-                settle.round = self.world.state.meta.settled;
+                settle.round = self.world.state.rounds.settled;
                 settle.report.round = settle.round;
             }
             "report-round" => settle.report.round = settle.round.next(),
@@ -433,7 +442,7 @@ impl ScriptRunner {
         let before = self.world.state.clone();
         let outcome = self.world.apply(Command::Settle(Box::new(settle)));
         let mut after = self.world.state.clone();
-        after.meta.applied = before.meta.applied;
+        after.group.for_test().applied = before.group.applied;
         assert!(before == after, "a refused settlement changes nothing");
         Ok(self.print(&outcome, false))
     }

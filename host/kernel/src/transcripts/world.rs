@@ -18,7 +18,7 @@ use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
     Answer, BanColumns, ClusterEvent, Command, CreateCluster, Digest, Effects, FeatureLevel, Join, LogIndex, Mode,
     NodeId, OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle,
-    SharedRows, SlotDecision, Standing, State, Super, Term,
+    SlotDecision, Standing, State, Super, Term,
 };
 
 /// Time at the start, ms since 1970.
@@ -85,7 +85,7 @@ impl World {
         let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
         world.apply(testing::create(CreateCluster { founder, ..testing::creation(node("super"), settings, START_MS) }));
         world.apply(testing::start_term(1, node("super"), START_MS));
-        if world.state.meta.level < level {
+        if world.state.settings.level < level {
             world.raise_level(level);
         }
 
@@ -123,9 +123,8 @@ impl World {
             if checks_proofs {
                 return state.apply(index, &command);
             }
-            let mut shared = SharedRows::default();
-            let mut outcome = state.execute_authentic(Effects::new(index, Mode::Stored), Ok(&command), &mut shared);
-            state.write_shared(shared, &mut outcome.writes);
+            let mut outcome = state.execute_authentic(Effects::new(index, Mode::Stored), Ok(&command));
+            state.write_shared(&mut outcome.writes);
             outcome
         };
 
@@ -158,31 +157,36 @@ impl World {
     fn check(&mut self, outcome: &Outcome, settles: bool) {
         let state = &self.state;
         assert_eq!(state.sum(), 0, "the sum of all accounts is not zero");
-        assert!(state.meta.treasury <= Points::ZERO);
-        assert!(state.wallets.values().all(|wallet| wallet.balance >= Points::ZERO));
-        assert!(state.queue.is_sorted());
+        assert!(state.ledger.treasury <= Points::ZERO);
+        assert!(state.ledger.wallets.values().all(|wallet| wallet.balance >= Points::ZERO));
+        assert!(state.members.queue.is_sorted());
 
-        let memories = state.slots.iter().flat_map(|slot| [&slot.memory].into_iter().chain(slot.saved.values()));
+        let memories =
+            state.policies.slots.iter().flat_map(|slot| [&slot.memory].into_iter().chain(slot.saved.values()));
         for block in memories.flat_map(|memory| memory.blocks.values()) {
             assert!(block.iter().any(|byte| *byte != 0), "a block of memory is all zero");
         }
 
         let entering = state.members.values().filter(|member| member.hot.queue_state == QueueState::Entering).count();
-        let returned = state.meta.restored.as_ref().map_or(0, |restored| restored.returned);
-        assert_eq!((state.meta.joins + returned) as usize, entering, "the counted joins are not the entering members");
+        let returned = state.restores.history.as_ref().map_or(0, |restored| restored.returned);
+        assert_eq!(
+            (state.members.joins + returned) as usize,
+            entering,
+            "the counted joins are not the entering members"
+        );
 
         let seats: BTreeSet<u8> =
-            state.meta.seats.iter().chain(&state.meta.removed_seats).map(|row| row.seat.0).collect();
-        let supers: BTreeSet<NodeId> = state.meta.seats.iter().map(|row| row.holder.node).collect();
-        assert_eq!(seats.len(), state.meta.seats.len() + state.meta.removed_seats.len(), "two supers on one seat");
-        assert_eq!(supers.len(), state.meta.seats.len(), "a super on two seats");
+            state.group.seats.iter().chain(&state.group.removed_seats).map(|row| row.seat.0).collect();
+        let supers: BTreeSet<NodeId> = state.group.seats.iter().map(|row| row.holder.node).collect();
+        assert_eq!(seats.len(), state.group.seats.len() + state.group.removed_seats.len(), "two supers on one seat");
+        assert_eq!(supers.len(), state.group.seats.len(), "a super on two seats");
         assert!(!supers.is_empty() && seats.iter().all(|seat| *seat < SEATS));
 
         for (node, member) in state.members.iter() {
             let hot = &member.hot;
             assert!(!supers.contains(node) || hot.queue_state.is_out(), "{} has two roles", name(*node));
             assert!(hot.earned >= Points::ZERO, "{}", name(*node));
-            assert_eq!(hot.queue_state.is_queued(), state.queue.binary_search(node).is_ok(), "{}", name(*node));
+            assert_eq!(hot.queue_state.is_queued(), state.members.queue.binary_search(node).is_ok(), "{}", name(*node));
             assert!(
                 hot.standing != Standing::Banned || !hot.queue_state.is_queued() || hot.is_overridden,
                 "{} is banned and in the queue",
@@ -219,7 +223,7 @@ impl World {
                 RowWrite::Round(record) => {
                     assert!(settles && record.points.len() == record.members.len());
                     for (number, points) in record.members.iter().zip(&record.points) {
-                        let node = state.numbers[number];
+                        let node = state.members.numbers[number];
                         assert!(*points <= 0 || state.members[&node].hot.standing.is_paid(), "paid an excluded member");
                         post(&mut self.balances, Account::Treasury, Account::Earned(node), *points);
                     }
@@ -259,13 +263,13 @@ impl World {
     fn check_balances(&self) {
         let state = &self.state;
         let earned = state.members.iter().map(|(node, member)| (Account::Earned(*node), member.hot.earned.0));
-        let wallets = state.wallets.iter().map(|(key, wallet)| (Account::Wallet(*key), wallet.balance.0));
-        let all = [(Account::Treasury, state.meta.treasury.0), (Account::Paid, state.paid_points().0)];
+        let wallets = state.ledger.wallets.iter().map(|(key, wallet)| (Account::Wallet(*key), wallet.balance.0));
+        let all = [(Account::Treasury, state.ledger.treasury.0), (Account::Paid, state.paid_points().0)];
         let all = all.into_iter().chain(earned).chain(wallets);
         let balances: BTreeMap<Account, i64> = all.filter(|(_, balance)| *balance != 0).collect();
         assert!(balances == self.balances, "a balance is not the sum of its ledger lines");
 
-        for payout in state.payouts.values() {
+        for payout in state.ledger.payouts.values() {
             let rows = &self.stored_rows.payout_rows[&payout.number];
             let points = rows.iter().map(|row| row.points.0).sum();
             assert_eq!((rows_digest(rows.iter()), Points(points)), (payout.digest, payout.paid.points));
@@ -291,7 +295,7 @@ impl World {
     /// A request of a member's own key, with its next sequence and without a proof.
     pub(crate) fn owner_request(&self, node: NodeId, action: OwnerAction) -> Command {
         let sequence = self.state.members.get(&node).map_or(0, Member::next_owner_sequence);
-        let expires_ms = self.now_ms.max(self.state.meta.stamp_ms).saturating_add(60_000);
+        let expires_ms = self.now_ms.max(self.state.clock.stamp_ms).saturating_add(60_000);
         Command::Owner(Box::new(OwnerRequest {
             expires_ms,
             ..testing::owner_request(node, sequence, action, self.now_ms)
@@ -325,8 +329,8 @@ impl World {
         };
 
         let report = testing::report(state, presence);
-        let len = state.queue.len();
-        let grace_until = state.meta.seats[0].grace_until;
+        let len = state.members.queue.len();
+        let grace_until = state.group.seats[0].grace_until;
         let report = Report {
             term: self.term,
             pinged: vec![1; len],
@@ -350,13 +354,13 @@ impl World {
             round: report.round,
             term: report.term,
             now_ms: self.now_ms,
-            settings_version: state.meta.settings_version,
+            settings_version: state.settings.version,
             report,
             partials: Vec::new(),
             ban,
             reward,
             engine: "native".into(),
-            state_index: state.meta.applied,
+            state_index: state.group.applied,
         }
     }
 
@@ -372,7 +376,8 @@ impl World {
             (None, _) => Answer::NotCalled,
             (Some(_), Some(kind)) => Answer::Fault(Fault::new(kind, "by the script")),
             (Some((inputs, (_, row))), None) => {
-                let policy = NativePolicy::parse(str::from_utf8(&self.state.components[&row.component]).unwrap());
+                let policy =
+                    NativePolicy::parse(str::from_utf8(&self.state.policies.components[&row.component]).unwrap());
                 run(&policy, &inputs.call()).map_or_else(Answer::Fault, Answer::Columns)
             }
         };
@@ -382,7 +387,7 @@ impl World {
 
     /// Settles the next round, an interval later.
     pub(crate) fn settle(&mut self, observed: &SimulatedRound) -> Outcome {
-        self.now_ms += self.state.meta.settings.interval_ms;
+        self.now_ms += self.state.settings.active.interval_ms;
         let settle = self.settlement(observed);
         self.apply(Command::Settle(Box::new(settle)))
     }

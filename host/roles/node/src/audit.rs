@@ -69,13 +69,13 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
 
     let mut policies = ReplayPolicies::new(engine);
     // Later components are in the commands that uploaded them.
-    for digest in start.components.keys() {
+    for digest in start.policies.components.keys() {
         if let Some(bytes) = store.past_component(*digest)? {
             policies.add_component(bytes);
         }
     }
 
-    let rows = store.history_rows(start.meta.applied)?;
+    let rows = store.history_rows(start.group.applied)?;
     let summary = Summary::new(&start);
     let mut replay =
         Replay { store, summary, auditor: Auditor::new(start), policies, rows, keyframes, first_skipped: None };
@@ -86,18 +86,18 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
     };
 
     let derived = replay.auditor.state();
-    let sealed = derived.meta.statement.map(|link| store.sealed_statement(link, link.round)).transpose()?.flatten();
+    let sealed = derived.ledger.statement.map(|link| store.sealed_statement(link, link.round)).transpose()?.flatten();
     Ok(AuditResult {
         summary: replay.summary,
-        to_ms: derived.meta.stamp_ms,
-        payouts: derived.payouts.values().cloned().collect(),
+        to_ms: derived.clock.stamp_ms,
+        payouts: derived.ledger.payouts.values().cloned().collect(),
         statement: sealed.map(|sealed| sealed.statement),
-        cluster: stored.meta.cluster,
-        trusted_until: replay.auditor.trusted_until().min(stored.meta.settled),
-        last_round: stored.meta.settled,
+        cluster: stored.group.cluster.clone(),
+        trusted_until: replay.auditor.trusted_until().min(stored.rounds.settled),
+        last_round: stored.rounds.settled,
         totals: replay.auditor.totals(),
         members: derived.members.len(),
-        wallets: derived.wallets.len(),
+        wallets: derived.ledger.wallets.len(),
         first_skipped: replay.first_skipped,
         name: difference.as_ref().and_then(|found| api::view::name_of(derived, &found.node?)),
         difference,
@@ -121,13 +121,13 @@ struct Replay<'a> {
 
 impl Replay<'_> {
     fn run(&mut self, stored: &State, progress: &mut dyn FnMut(u64, u64)) -> Result<(), AuditError> {
-        let first = self.auditor.state().meta.settled;
+        let first = self.auditor.state().rounds.settled;
         loop {
-            let meta = &self.auditor.state().meta;
-            progress(meta.settled.since(first), stored.meta.settled.since(first));
+            let state = self.auditor.state();
+            progress(state.rounds.settled.since(first), stored.rounds.settled.since(first));
 
-            let round = meta.settled.next();
-            let packed = self.store.packed_round(meta.applied, round, READ_BYTES)?.ok_or(AuditError::NoStart)?;
+            let round = state.rounds.settled.next();
+            let packed = self.store.packed_round(state.group.applied, round, READ_BYTES)?.ok_or(AuditError::NoStart)?;
             let settlement =
                 packed.settlement.map(|row| unpack_command(&row).map(|command| (row.0, command))).transpose()?;
 
@@ -147,7 +147,7 @@ impl Replay<'_> {
 
     fn compare_end(&self, stored: &State) -> Result<(), AuditError> {
         self.auditor.compare_state(stored)?;
-        for payout in self.auditor.state().payouts.values() {
+        for payout in self.auditor.state().ledger.payouts.values() {
             self.auditor.compare_payout(payout, &self.store.all_payout_rows(payout.number)?)?;
         }
         Ok(())

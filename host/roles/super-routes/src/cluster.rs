@@ -84,7 +84,7 @@ fn parse_super_address(text: &str, node: NodeId) -> Result<String, Problem> {
 
 fn check_may_add(node: NodeId, method: AuthMethod, state: &kernel::State) -> Result<(), Rejection> {
     // A super that has a seat only moves to another address.
-    let has_seat = state.meta.seats.iter().any(|seat| seat.holder.node == node);
+    let has_seat = state.group.seats.iter().any(|seat| seat.holder.node == node);
     if has_seat { Ok(()) } else { state.check_admits_supers(method) }
 }
 
@@ -151,8 +151,8 @@ pub async fn state(
 
 fn summarize_state(state: &kernel::State) -> Agreed {
     Agreed {
-        applied: state.meta.applied.0,
-        round: nonzero_round(state.meta.settled),
+        applied: state.group.applied.0,
+        round: nonzero_round(state.rounds.settled),
         digest: state.digest().to_string(),
     }
 }

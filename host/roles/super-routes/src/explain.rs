@@ -156,7 +156,7 @@ impl Background {
             cause_grounds: stored.cause_grounds.clone(),
             is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
             is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
-            is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(member),
+            is_missing_despite_ban: member.is_missing_despite_ban(state) && !state.runs_again(member),
             enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
             has_check: state.running_check().is_some(),
             test: Diagnosis::test_of(member, state),
@@ -189,7 +189,7 @@ pub fn explain(
 ) -> Result<Explanation, ExplainError> {
     let found = cluster.read_state(|state| {
         let member = state.members.get(&node)?;
-        Some((member.clone(), state.facts_of(member), state.meta.settled))
+        Some((member.clone(), state.facts_of(member), state.rounds.settled))
     });
     let (member, latest, settled) = found.ok_or(ExplainError::NoMember)?;
 
@@ -197,7 +197,7 @@ pub fn explain(
     let outlook = if delays_misses(latest) { &no_outlook } else { outlook };
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
 
-    let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
+    let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.clock.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
     let claims = claims::read(store, node)?;
@@ -536,7 +536,7 @@ fn situation_of(
         in_ms: threshold.in_ms,
     });
 
-    let may_object = member.may_object(&state.meta);
+    let may_object = member.may_object(state);
     let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
     let labels = state.active_number_labels().into_iter();
@@ -567,15 +567,15 @@ fn situation_of(
         endpoint: None,
         pool_return_round: None,
         checks: None,
-        maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
+        maintenance: MaintenanceWindow::next(member, state.clock.stamp_ms, state),
         objection: member.objection().map(|objection| objection.status().into()),
         may_object,
         may_object_ms: pause_end_ms
-            .filter(|ms| !may_object && *ms > state.meta.stamp_ms && member.retirement().is_none()),
+            .filter(|ms| !may_object && *ms > state.clock.stamp_ms && member.retirement().is_none()),
         until_round,
         until_ms: until_round.filter(|_| hot.until > settled).map(|_| state.round_end_ms(hot.until)),
         probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
-        suspect_rounds: state.meta.suspect_rounds,
+        suspect_rounds: state.rounds.suspect_rounds,
         held: None,
         warning: None,
         warnings: Vec::new(),

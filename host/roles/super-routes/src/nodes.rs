@@ -75,7 +75,7 @@ pub async fn node(
 async fn read_ban_grounds(app: &App, node: NodeId) -> Result<Option<Grounds>, Problem> {
     let round = app.peek(move |state| {
         let member = state.members.get(&node)?;
-        member.ban(state.meta.settled).map(|_| member.hot.excluded_at)
+        member.ban(state.rounds.settled).map(|_| member.hot.excluded_at)
     });
     let Some(round) = round.await? else { return Ok(None) };
 
@@ -129,7 +129,7 @@ fn describe(
 
     let mut detail = NodeDetail::of(node, member, &observation, state);
     // The ban may have ended since its record was read.
-    if ban_grounds.is_some() && member.ban(state.meta.settled).is_some() {
+    if ban_grounds.is_some() && member.ban(state.rounds.settled).is_some() {
         let evidence = Evidence { grounds: ban_grounds.as_ref(), ..Evidence::from(&observation) };
         detail.cause = Diagnosis::of(node, member, evidence, state).cause;
     }

@@ -138,7 +138,7 @@ pub async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>)
         }
 
         let node = nodes.iter().copied().find(|node| !state.members.contains_key(node))?;
-        let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
+        let is_super = state.group.seats.iter().any(|row| row.holder.node == node);
         Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node, state) })
     });
 

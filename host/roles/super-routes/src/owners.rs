@@ -54,7 +54,7 @@ fn explain_rejection(rejection: Rejection, request: &OwnerRequest, state: &Clust
     if problem.code == Code::UnknownNode {
         no_member(&request.node, state)
     } else if problem.code == Code::SlowDown {
-        problem.with("retry_ms", state.meta.settings.interval_ms)
+        problem.with("retry_ms", state.settings.active.interval_ms)
     } else if problem.code == Code::StaleSequence {
         problem
             .hint(hint![ActionKind::ShowNode, " shows what was done; for a new request, sign it with a free sequence"])

@@ -39,8 +39,8 @@ pub fn etag(tag: Digest, state: &Cluster) -> Tag {
 /// The number is never decoded. The values are mixed only so that it changes when one of them does.
 fn variant(state: &Cluster) -> u64 {
     // The interval fits into the lower 32 bits and the uploaded bytes get the upper ones, so they cannot cancel out.
-    let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
-    let base = (uploaded << 32) + state.meta.settings.interval_ms;
+    let uploaded: u64 = state.policies.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
+    let base = (uploaded << 32) + state.settings.active.interval_ms;
 
     let scheduled = Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.scheduled);
     let dates = scheduled.map(|scheduled| state.round_start_ms(scheduled.round));

@@ -36,7 +36,7 @@ impl RecordReader for SuperApi {
         Box::pin(async move {
             let found = blocking(move || {
                 group.read(|state| {
-                    state.record_index.digests.range(prefix.digests()).map(|(digest, _)| *digest).collect()
+                    state.records.index.digests.range(prefix.digests()).map(|(digest, _)| *digest).collect()
                 })
             });
 
@@ -80,7 +80,7 @@ impl RecordReader for SuperApi {
     fn page<'a>(&'a self, request: PageRequest, reservation: &'a mut Reservation) -> Answer<'a, RecordsPage> {
         let group = self.part.group.clone();
         Box::pin(async move {
-            let ours = group.read(|state| state.meta.cluster.genesis);
+            let ours = group.read(|state| state.group.cluster.genesis);
             let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
             if named.into_iter().flatten().any(|genesis| genesis != ours) {
                 return Err(not_on_super("cluster: a super has only records of the current incarnation"));
@@ -121,19 +121,19 @@ fn not_on_super(why: &str) -> Problem {
 /// What a super can say of a record that its state lacks, in its own incarnation or in all. It asks no validator.
 fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
     // The validators may have more records of an earlier incarnation than the restored backup knew.
-    if incarnation.is_none() && state.validators.earlier.is_some() {
+    if incarnation.is_none() && state.records.validators.earlier.is_some() {
         return Absence::Unreachable;
     }
 
     // The counts mostly decide, which spares a pass over all batches.
     let given_up = state.given_up_records();
-    match state.meta.records.sequence.saturating_sub(state.record_index.digests.len() as u64) {
+    match state.records.counters.sequence.saturating_sub(state.records.index.digests.len() as u64) {
         0 => return Absence::NeverSealed,
         forgotten_count if forgotten_count > given_up.len() => return Absence::Unreachable,
         _ => {}
     }
 
-    let genesis = state.meta.cluster.genesis;
+    let genesis = state.group.cluster.genesis;
     let mut forgotten_records = state.sealed_records().within(genesis);
     for batch in batches_with_records(state) {
         forgotten_records.remove(genesis, batch.sequences());
@@ -143,7 +143,7 @@ fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
 
 /// The batches whose records have not expired, oldest first.
 fn batches_with_records(state: &kernel::State) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
-    state.batches.values().filter(|batch| !batch.records.is_empty())
+    state.records.batches.values().filter(|batch| !batch.records.is_empty())
 }
 
 /// A copy of a batch in a super's state. It exists so that the state is not locked while the batch is formatted.
@@ -155,8 +155,8 @@ struct BatchSnapshot {
 
 impl BatchSnapshot {
     fn of(state: &kernel::State, batch: &Arc<Batch>) -> Self {
-        let contents = state.contents.get(&batch.number).map(Arc::clone);
-        Self { cluster: state.meta.cluster.clone(), batch: Arc::clone(batch), contents }
+        let contents = state.records.contents.get(&batch.number).map(Arc::clone);
+        Self { cluster: state.group.cluster.clone(), batch: Arc::clone(batch), contents }
     }
 
     /// The batch's records at these positions, each with its position.

@@ -23,7 +23,7 @@ impl Freshness {
 
     /// Reads the state, and records its freshness and log index.
     pub fn read<T>(self, state: &State, read_state: impl FnOnce(&State) -> T) -> ReadResponse<T> {
-        ReadResponse { freshness: self, applied: state.meta.applied, body: read_state(state) }
+        ReadResponse { freshness: self, applied: state.group.applied, body: read_state(state) }
     }
 
     /// Sets the freshness header of a response, such as `Pingward-Read: local; applied=42`.

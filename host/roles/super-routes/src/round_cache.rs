@@ -25,7 +25,7 @@ impl RoundCache {
         read: impl Future<Output = Result<ReadResponse<T>, Problem>>,
     ) -> Result<ReadResponse<Rendered>, Problem> {
         let (version, applied) =
-            app.peek(|state| ((state.meta.settled, state.meta.spot_checked), state.meta.applied)).await?;
+            app.peek(|state| ((state.rounds.settled, state.checks.spot_checked), state.group.applied)).await?;
         let mut cached = self.0.lock().await;
         let body = match &*cached {
             Some((cached_version, body)) if *cached_version >= version => body.clone(),

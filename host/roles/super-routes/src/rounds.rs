@@ -12,8 +12,7 @@ use api::problem::{Code, Problem};
 use api::request::Reason;
 use api::view::{Accepted, PageLinks, RoundMember, RoundSummary, RoundView, Rounds};
 use axum::extract::State;
-use kernel::State as Cluster;
-use kernel::{MemberNumber, Operation, RoundId, RoundRecord};
+use kernel::{MemberNumber, Operation, RoundId, RoundRecord, State as Cluster};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
 use serde::Serialize;
@@ -61,7 +60,7 @@ pub async fn round(
     let found = app.history(
         app.await_freshness(query.level()).await?,
         move |store| store.round(round),
-        move |found, state| found.as_ref().map(RoundView::of).ok_or_else(|| unknown_round(round, state.meta.settled)),
+        move |found, state| found.as_ref().map(RoundView::of).ok_or_else(|| unknown_round(round, state.rounds.settled)),
     );
     found.await?.transpose()
 }
@@ -105,7 +104,7 @@ pub async fn members(
         freshness,
         move |store| StoredRound::read(&group, store, round),
         move |found, state| {
-            let stored = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
+            let stored = found.ok_or_else(|| unknown_round(round, state.rounds.settled))?;
             let page = stored.page_of_members(seek, limit, state);
             Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
         },
@@ -166,6 +165,6 @@ pub async fn accept_round(
     let key = by.key;
     let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, Operation::AcceptRound).await?;
     // A repeated request reports the round that the first request accepted.
-    let round = app.read_changed(move |state| settled_at_request(state, key).unwrap_or(state.meta.trusted)).await?;
+    let round = app.read_changed(move |state| settled_at_request(state, key).unwrap_or(state.rounds.trusted)).await?;
     Ok(ChangeResponse(status, Accepted { round: round.0, up: changed.changed }))
 }

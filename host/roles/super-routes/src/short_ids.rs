@@ -155,8 +155,8 @@ fn add_member_name(names: &mut Vec<String>, _: &NodeId, member: &Member, _: &Sta
 }
 
 fn add_super_and_validator_names(mut names: Vec<String>, state: &State) -> Vec<String> {
-    names.extend(state.meta.seats.iter().map(|row| row.holder.name.clone()));
-    names.extend(state.validators.set.iter().map(|validator| validator.name.clone()));
+    names.extend(state.group.seats.iter().map(|row| row.holder.name.clone()));
+    names.extend(state.records.validators.set.iter().map(|validator| validator.name.clone()));
     names
 }
 
@@ -203,8 +203,8 @@ fn nodes_meant_by(text: &str, announced: &[NodeId], state: &State) -> BTreeSet<N
         return by_digits;
     }
 
-    let supers = state.meta.seats.iter().map(|row| (&row.holder.node, &row.holder.name));
-    let validators = state.validators.set.iter().map(|validator| (&validator.node, &validator.name));
+    let supers = state.group.seats.iter().map(|row| (&row.holder.node, &row.holder.name));
+    let validators = state.records.validators.set.iter().map(|validator| (&validator.node, &validator.name));
     let others = supers.chain(validators).filter(|(_, name)| *name == text).map(|(node, _)| node);
     let by_name: BTreeSet<NodeId> = state.named(text).chain(others).copied().collect();
     if !by_name.is_empty() {
@@ -240,9 +240,9 @@ pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest
 fn nodes_by_prefix(prefix: &IdPrefix, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
     let keys = prefix.keys();
     let members = state.members.range(keys.clone()).map(|(key, _)| *key);
-    let wallets = state.wallets.range(keys.clone()).map(|(key, _)| *key);
-    let supers = state.meta.seats.iter().map(|row| row.holder.node);
-    let validators = state.validators.set.iter().map(|validator| validator.node);
+    let wallets = state.ledger.wallets.range(keys.clone()).map(|(key, _)| *key);
+    let supers = state.group.seats.iter().map(|row| row.holder.node);
+    let validators = state.records.validators.set.iter().map(|validator| validator.node);
     let others = supers.chain(validators).chain(announced.iter().copied());
     members.chain(wallets).chain(others.filter(|key| keys.contains(key))).collect()
 }

@@ -92,7 +92,7 @@ pub async fn verify<T>(
 
 /// The ID of this cluster. The local state answers if it can, so that an invalid request costs the leader nothing.
 async fn own_cluster(app: &App) -> Result<ClusterId, Problem> {
-    let cluster = |state: &State| state.is_created().then(|| state.meta.cluster.clone());
+    let cluster = |state: &State| state.is_created().then(|| state.group.cluster.clone());
     match app.peek(cluster).await? {
         Some(cluster) => Ok(cluster),
         None => {

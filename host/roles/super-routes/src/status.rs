@@ -44,33 +44,32 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let last_checks = latest_checks.map(|latest| RoundChecks::from(&latest.checks.counts()));
 
     let read = app.read(Freshness::LOCAL, move |state| {
-        let meta = &state.meta;
-        let settled = view::nonzero_round(meta.settled);
+        let settled = view::nonzero_round(state.rounds.settled);
         Status {
-            cluster: state.is_created().then(|| meta.cluster.to_string()),
+            cluster: state.is_created().then(|| state.group.cluster.to_string()),
             leader: health.leader.map(Into::into),
-            round: Some(meta.settled.0),
+            round: Some(state.rounds.settled.0),
             // Commands may have been applied since the time was read.
-            time_ms: Some(now_ms.max(meta.stamp_ms)),
-            suspect: settled.map(|_| meta.suspect),
+            time_ms: Some(now_ms.max(state.clock.stamp_ms)),
+            suspect: settled.map(|_| state.rounds.suspect),
             record_fee: Some(view::RecordFeeView::of(state)),
             group: Some(GroupStatus {
                 storage: if in_memory { "memory".into() } else { "disk".into() },
                 public_url,
-                feature_level: meta.level.0,
-                term: meta.term.0,
-                settled_ms: settled.map(|_| meta.settled_ms),
-                state_ms: state.is_created().then_some(meta.stamp_ms),
-                suspect_rounds: meta.suspect_rounds,
-                trusted_round: view::nonzero_round(meta.trusted),
-                queue: state.queue.len(),
+                feature_level: state.settings.level.0,
+                term: state.group.term.0,
+                settled_ms: settled.map(|_| state.rounds.settled_ms),
+                state_ms: state.is_created().then_some(state.clock.stamp_ms),
+                suspect_rounds: state.rounds.suspect_rounds,
+                trusted_round: view::nonzero_round(state.rounds.trusted),
+                queue: state.members.queue.len(),
                 members: state.members.len(),
                 connected: streams.count(),
                 held: held_slots(state),
                 refused_by: limiting_settings(state),
                 clock_off_ms: health.clock.off_ms(),
-                settings_version: meta.settings_version,
-                validators: state.validators.set.len(),
+                settings_version: state.settings.version,
+                validators: state.records.validators.set.len(),
                 quorum: state.quorum(),
                 records: RecordsState::of(state, &health).to_string(),
                 voters,

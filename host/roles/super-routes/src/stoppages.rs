@@ -40,7 +40,7 @@ impl RecordsState {
             None => overdue_batch(state),
         };
         let connected = health.leaders_validators.as_ref().map_or_else(|| health.connected_validators(), BTreeSet::len);
-        let validators = state.validators.set.len();
+        let validators = state.records.validators.set.len();
 
         // The first state that applies is reported.
         if state.has_lost_records() {
@@ -87,8 +87,8 @@ impl fmt::Display for RecordsState {
 
 /// The oldest unsealed batch, if it has waited longer than `STUCK_MS`.
 fn overdue_batch(state: &State) -> Option<u64> {
-    let oldest = state.batches.get(state.contents.keys().next()?)?;
-    let is_overdue = state.meta.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS;
+    let oldest = state.records.batches.get(state.records.contents.keys().next()?)?;
+    let is_overdue = state.rounds.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS;
     is_overdue.then_some(oldest.number)
 }
 
@@ -99,7 +99,7 @@ fn is_signing_broken(state: &State) -> bool {
         return false;
     }
 
-    let batches = state.batches.values().rev().take_while(|batch| batch.policy == failure.policy);
+    let batches = state.records.batches.values().rev().take_while(|batch| batch.policy == failure.policy);
     let mut seals = batches.filter_map(|batch| batch.sealed.as_ref()).take(LATEST_BATCHES);
     // An accepted record has the code 0.
     !seals.any(|seal| seal.codes.contains(&0))

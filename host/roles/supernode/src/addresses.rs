@@ -90,7 +90,7 @@ pub fn empty_super_advice(node: NodeId, address: &str) -> String {
 /// Warns if the config file names none of the group's other supers. If this super lost its disk, it would then create a
 /// second cluster, or wait for supers that are gone.
 pub(crate) fn warn_missing_supers(group: &Group, node: NodeId, configured: &[PeerAddress]) {
-    let mut others: Vec<Super> = group.read(|state| state.meta.seats.iter().map(|row| row.holder.clone()).collect());
+    let mut others: Vec<Super> = group.read(|state| state.group.seats.iter().map(|row| row.holder.clone()).collect());
     others.retain(|other| other.node != node);
     let is_named = others
         .iter()

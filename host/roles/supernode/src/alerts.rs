@@ -239,7 +239,7 @@ impl Alerts {
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
     pub fn measure_history(&self) {
         // The next write or request reports a failing disk. Until then, the last measurement applies.
-        if let Err(error) = self.history.measure(self.group.read(|state| state.meta.settled)) {
+        if let Err(error) = self.history.measure(self.group.read(|state| state.rounds.settled)) {
             tracing::debug!(%error, "cannot measure history");
         }
     }
@@ -258,7 +258,7 @@ impl Alerts {
     fn post_bulletin(&self, health: &Health) {
         let term = self.group.leadership().borrow().term;
         let (cluster, is_compiling) =
-            self.group.read(|state| (state.meta.cluster.to_string(), self.policies.is_compiling_active(state)));
+            self.group.read(|state| (state.group.cluster.to_string(), self.policies.is_compiling_active(state)));
         let quorum_for = self.lock().firing.attention().quorum_for();
 
         let bulletin = Bulletin {
@@ -317,7 +317,7 @@ impl Alerts {
         let fresh = self.hub.bulletins().fresh();
 
         let health = self.group.read(|state| {
-            let settled_ago = self.settled_ago(state.meta.settled);
+            let settled_ago = self.settled_ago(state.rounds.settled);
             let large_outages = self.large_outages(state);
             // A faulty link can pass heartbeats, but no bulletins. So only a bulletin excuses a super that answers.
             let idle_supers = self.lock().idle_supers.update(state, |node| {
@@ -374,7 +374,7 @@ impl Alerts {
 
     /// Why the last round is suspect; 0 if it is not, or if its record cannot be read.
     fn suspect_causes(&self) -> u8 {
-        let (is_suspect, round) = self.group.read(|state| (state.meta.suspect, state.meta.settled));
+        let (is_suspect, round) = self.group.read(|state| (state.rounds.suspect, state.rounds.settled));
         if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
     }
 
@@ -448,13 +448,13 @@ impl Health {
     /// What the replicated state alone shows to this super. `causes` are those of the last round, if it is suspect.
     /// `faulty_rounds` have the messages of recent faults.
     fn of_state(state: &State, node: NodeId, causes: u8, faulty_rounds: &[RoundRecord], now_ms: u64) -> Self {
-        let unsealed = &state.record_index.pending;
+        let unsealed = &state.records.index.pending;
 
         Self {
-            settled_round: state.meta.settled,
-            interval: Duration::from_millis(state.meta.settings.interval_ms),
+            settled_round: state.rounds.settled,
+            interval: Duration::from_millis(state.settings.active.interval_ms),
             quorum: state.quorum(),
-            time: TimeHealth::of(&state.meta),
+            time: TimeHealth::of(state),
             payout_hold: PayoutHold::of(state),
             has_answering_follower: state.members.values().any(|member| !member.is_listed() && member.has_answered()),
             silent_followers: SilentFollowers::of(state),

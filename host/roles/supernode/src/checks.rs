@@ -122,7 +122,7 @@ impl Checker {
     /// Reads the checks of the last settled round from history, so that a restart hides no result. Blocks the thread.
     pub(crate) fn load_latest(&self, store: &Store) -> Result<(), StoreError> {
         let group = &self.inner.context.group;
-        let (round, mode) = group.read(|state| (state.meta.settled, state.check_mode()));
+        let (round, mode) = group.read(|state| (state.rounds.settled, state.check_mode()));
         if mode == CheckMode::Off {
             return Ok(());
         }
@@ -157,7 +157,7 @@ impl Checker {
         let context = &self.inner.context;
         let targets = context.group.read(|state| {
             let targets = Targets::of(state, queue);
-            match state.meta.seats.iter().find(|row| row.holder.node == context.node) {
+            match state.group.seats.iter().find(|row| row.holder.node == context.node) {
                 Some(row) => targets.with_certificates(state, queue, row.seat),
                 None => targets,
             }
@@ -213,7 +213,7 @@ fn concurrency(descriptors: usize, connections: usize) -> usize {
 
 /// The checks of one member in the last settled round, for its status; `None` while checks are off.
 pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &NodeId) -> Option<OwnChecks> {
-    let Some(checked) = latest.filter(|checked| checked.round == state.meta.settled) else {
+    let Some(checked) = latest.filter(|checked| checked.round == state.rounds.settled) else {
         let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
         return Some(OwnChecks { is_enforced: mode == CheckMode::Enforce, lines: Vec::new() });
     };
@@ -247,7 +247,7 @@ fn check_line(observer: String, result: CheckResult, reasons: &[String]) -> Chec
 }
 
 fn super_name(state: &State, seat: Seat) -> String {
-    let row = state.meta.seats.iter().find(|row| row.seat == seat);
+    let row = state.group.seats.iter().find(|row| row.seat == seat);
     row.map_or_else(|| format!("seat {}", seat.0), |row| row.holder.display_name())
 }
 

@@ -70,7 +70,7 @@ fn look_ahead(
         let projection = Projection::gather(state, |node, member| stays_away(state, node, member));
         let purpose = Purpose::Outlook { time_ms };
         let policy = projection.as_ref().and_then(|projection| policies.prepared(state, &projection.policy, purpose));
-        (state.meta.settled, projection, policy)
+        (state.rounds.settled, projection, policy)
     });
 
     let projection = projection.and_then(|projection| {
@@ -140,7 +140,7 @@ pub async fn run(
         let latest = latest.clone();
         let store = Arc::clone(&store);
         let step = move || {
-            let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
+            let time_ms = (group.read(|state| state.settings.active.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
             let warnings = look_ahead(&group, &store, &policies, time_ms, |state, _, member| state.is_missing(member));
 
             let record = store.round(warnings.round).unwrap_or_else(|error| {
@@ -159,7 +159,7 @@ pub async fn run(
                 announced.end_outages(state);
                 let news = warnings.outlooks.iter().filter(|(node, outlook)| announced.announce(**node, outlook));
                 let news = news.map(|(node, outlook)| (node, name_of(state, node), outlook));
-                (state.meta.settled_ms, news.collect::<Vec<_>>())
+                (state.rounds.settled_ms, news.collect::<Vec<_>>())
             });
             for (node, name, outlook) in news {
                 let text = outlook.warning().map(|warning| warning.text).unwrap_or_default();

@@ -53,15 +53,15 @@ fn situation(group: &Group, node: NodeId, hub: &Hub) -> Situation {
         let answering = voters.iter().filter(|voter| voter.key != node && voter.reachable == Some(true));
         let others = answering.filter_map(|voter| {
             let bulletin = bulletins.get(&voter.key).filter(|bulletin| bulletin.can_lead)?;
-            let seat = state.meta.seats.iter().find(|row| row.holder.node == voter.key)?;
+            let seat = state.group.seats.iter().find(|row| row.holder.node == voter.key)?;
             Some(OtherVoter { node: voter.key, has_reported: seat.reported, quorum_for_ms: bulletin.quorum_for_ms })
         });
 
         Situation {
-            interval_ms: state.meta.settings.interval_ms,
+            interval_ms: state.settings.active.interval_ms,
             voters: voters.len(),
             others: others.collect(),
-            lacks_quorum: !state.validators.set.is_empty() && streams.len() < state.quorum(),
+            lacks_quorum: !state.records.validators.set.is_empty() && streams.len() < state.quorum(),
             handovers,
         }
     })

@@ -125,19 +125,19 @@ impl SetupService {
 
         let time_ms = self.group.now_ms();
         Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
-            cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },
+            cluster: if state.is_created() { state.group.cluster.to_string() } else { String::new() },
             time_ms,
-            suspected_offset_ms: state.meta.suspected_offset_ms(),
+            suspected_offset_ms: state.suspected_offset_ms(),
             release: wire::version::SOFTWARE.into(),
-            accept_versions: state.meta.settings.accept_versions.to_string(),
-            requires_declared_port: state.meta.settings.require_declared_port != 0,
+            accept_versions: state.settings.active.accept_versions.to_string(),
+            requires_declared_port: state.settings.active.require_declared_port != 0,
             caller: from.to_string(),
             ancestors: state.ancestors().iter().map(|genesis| genesis.0.to_vec()).collect(),
             restored_ms: state.lineage().restored_ms,
             log_ends: state.log_ends().map(write_log_end).collect(),
             payouts: write_payouts(state, node, time_ms),
             public_url: self.public_url.clone().unwrap_or_default(),
-            supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
+            supers: state.group.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
         })))
     }
@@ -175,7 +175,7 @@ impl SetupService {
     ) -> Result<Response<pb::LastIncidentAnswer>, Status> {
         let (node, _) = caller(&request)?;
         let (member, report, settled) = self.group.read(|state| {
-            (state.members.get(&node).cloned(), StateView::report(&node, None, state), state.meta.settled)
+            (state.members.get(&node).cloned(), StateView::report(&node, None, state), state.rounds.settled)
         });
         let member = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
         let outages = self.group.read(|state| outages::OutageReader::of_member(&node, &member, state));
@@ -206,7 +206,7 @@ impl SetupService {
 
         // `SetupClient::has_leader` relies on this check coming before any refusal.
         self.group.linearizable().await.map_err(|_| unavailable("the super has no leader, or no cluster yet"))?;
-        let own_cluster = self.group.read(|state| state.meta.cluster.id.clone());
+        let own_cluster = self.group.read(|state| state.group.cluster.id.clone());
         if cluster != own_cluster {
             return Err(Status::permission_denied(format!("the super belongs to `{own_cluster}`; correct cluster.id")));
         }
@@ -231,9 +231,9 @@ impl SetupService {
             }
             // A validator that has moved is added again if it is listed or has a new token. That changes its address.
             TrustedRole::Validator => self.group.read(|state| {
-                state.validators.get(&applicant.node).is_some_and(|row| match secret {
+                state.records.validators.get(&applicant.node).is_some_and(|row| match secret {
                     [] => row.address == applicant.address,
-                    _ => state.check_permit(Digest::of(secret), applicant, state.meta.stamp_ms).is_err(),
+                    _ => state.check_permit(Digest::of(secret), applicant, state.clock.stamp_ms).is_err(),
                 })
             }),
             // A follower joins with its hello.

@@ -36,7 +36,7 @@ impl OtherCluster {
         let Ok(named) = named.parse::<ClusterId>() else { return };
         let mut nodes = self.0.lock();
         // The nodes of an ancestor follow this cluster after one refusal.
-        let is_sign = named.id == state.meta.cluster.id && !state.ancestors().contains(&named.genesis);
+        let is_sign = named.id == state.group.cluster.id && !state.ancestors().contains(&named.genesis);
         if is_sign && (nodes.len() < MAX_NODES || nodes.contains_key(&node)) {
             nodes.insert(node, (named, Instant::now()));
         }
@@ -56,13 +56,14 @@ impl OtherCluster {
     /// Once the cluster has more followers of its own, strangers cannot raise this alert.
     pub(crate) fn expected(&self, state: &State) -> Option<ExpectedCluster> {
         let mut nodes = self.0.lock();
-        let has_joined = |node: &NodeId| state.members.contains_key(node) || state.validators.get(node).is_some();
+        let has_joined =
+            |node: &NodeId| state.members.contains_key(node) || state.records.validators.get(node).is_some();
         nodes.retain(|node, (_, last)| last.elapsed() < RETRY_WITHIN && !has_joined(node));
 
         // A timer can bring a list back into the new cluster, so listed members are no sign that it is the right one.
         let followers = state.members.values().filter(|member| !member.is_listed());
         let (cluster, _) = nodes.values().next().filter(|_| nodes.len() > followers.take(MAX_NODES).count())?;
-        Some(ExpectedCluster { nodes: nodes.len(), expected: cluster.clone(), running: state.meta.cluster.clone() })
+        Some(ExpectedCluster { nodes: nodes.len(), expected: cluster.clone(), running: state.group.cluster.clone() })
     }
 }
 
@@ -77,8 +78,9 @@ mod tests {
     fn a_restore_ends_the_alert_only_for_the_nodes_that_follow_it() {
         let lab = |genesis| ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) };
         let mut state = State::default();
-        state.meta.cluster = lab(3);
-        state.meta.restored = Some(RestoreHistory { ancestors: vec![lab(2).genesis], ..RestoreHistory::default() });
+        state.group.for_test().cluster = lab(3);
+        state.restores.for_test().history =
+            Some(RestoreHistory { ancestors: vec![lab(2).genesis], ..RestoreHistory::default() });
         let refused = OtherCluster::default();
         let node = NodeId([1; 32]);
 

@@ -6,7 +6,8 @@ use std::ops::{ControlFlow, RangeBounds as _};
 use api::period::Period;
 use api::view::{Diagnosis, Evidence, NodeOutage, OutageView, non_empty};
 use kernel::model::members::{Member, Outage, OutageRow};
-use kernel::{LogIndex, MemberNumber, Meta, NodeId, RoundId, State};
+use kernel::model::time::ClusterTime;
+use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State};
 use store::{Direction, OutageKey, Page, Seek, Store, StoreError};
 use wire::message::LATEST_OUTAGES;
 
@@ -48,8 +49,7 @@ impl Selection {
     }
 
     pub fn into_reader(self, state: &State) -> OutageReader {
-        let meta = Box::new(Meta { time: state.meta.time.clone(), ..Meta::default() });
-        OutageReader { selection: self, meta, now_ms: state.meta.settled_ms }
+        OutageReader { selection: self, clock: (*state.clock).clone(), now_ms: state.rounds.settled_ms }
     }
 }
 
@@ -61,8 +61,7 @@ const fn unstored_key(round: RoundId, number: MemberNumber) -> OutageKey {
 #[derive(Debug)]
 pub struct OutageReader {
     selection: Selection,
-    /// Has only the corrections of the time.
-    meta: Box<Meta>,
+    clock: ClusterTime,
     /// The time of the last settlement, ms since 1970.
     pub now_ms: u64,
 }
@@ -103,7 +102,7 @@ impl OutageReader {
         let mut stopped_at = None;
         self.visit_stored(store, seek, period, limit, &mut |mut row| {
             let key = OutageKey::of(&row);
-            row.outage.rewind(self.meta.ordered_ms(row.index, u64::MAX));
+            row.outage.rewind(self.clock.ordered_ms(row.index, u64::MAX));
             let is_past_period = direction == Direction::Backward && self.precedes(&row, period);
             if self.selects(&row) && overlaps(&row, period) {
                 rows.push(row);
@@ -138,7 +137,7 @@ impl OutageReader {
 
     /// Whether this row and all older ones ended before a period.
     fn precedes(&self, row: &OutageRow, period: Period) -> bool {
-        self.meta.ordered_ms(row.index, row.stored_ms) < period.from_ms
+        self.clock.ordered_ms(row.index, row.stored_ms) < period.from_ms
     }
 
     /// Visits at least the rows that a page needs, in the direction of `seek`.
@@ -202,11 +201,11 @@ fn overlaps(row: &OutageRow, period: Period) -> bool {
 
 /// Describes an outage, with the present key and name of its member.
 pub fn view(row: &OutageRow, state: &State) -> NodeOutage {
-    let node = state.numbers.get(&row.number).unwrap_or(&row.node);
+    let node = state.members.numbers.get(&row.number).unwrap_or(&row.node);
     let member = state.members.get(node);
     let name = member.map_or(&row.name, |member| &member.profile.name);
 
-    let now_ms = state.meta.settled_ms;
+    let now_ms = state.rounds.settled_ms;
     let outage = match member.filter(|_| row.outage.until_ms.is_none()) {
         Some(member) => {
             OutageView::diagnosed(&row.outage, &Diagnosis::of(node, member, Evidence::default(), state), now_ms)

@@ -71,7 +71,7 @@ impl SuperPart {
     pub fn seats_outside_rounds(&self, state: &kernel::State) -> Vec<kernel::Seat> {
         let is_compiling = self.policies.is_compiling_active(state);
         let outside =
-            state.meta.seats.iter().filter(|row| !row.reported || is_compiling && row.holder.node == self.node);
+            state.group.seats.iter().filter(|row| !row.reported || is_compiling && row.holder.node == self.node);
         outside.map(|row| row.seat).collect()
     }
 }

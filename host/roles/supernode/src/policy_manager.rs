@@ -244,7 +244,7 @@ impl PolicyManager {
     /// This super's seat in its group; `None` if it has none.
     pub fn seat(&self) -> Option<Seat> {
         let node = self.inner.node;
-        self.inner.group.read(|state| state.meta.seats.iter().find(|row| row.holder.node == node).map(|row| row.seat))
+        self.inner.group.read(|state| state.group.seats.iter().find(|row| row.holder.node == node).map(|row| row.seat))
     }
 
     async fn operate(&self, by: AuthMethod, reason: &str, operation: Operation) -> Result<Reply, PolicyError> {

@@ -103,13 +103,13 @@ const fn breaks_port_rule(rejection: &HelloRejection) -> bool {
 
 impl Refusals {
     fn has_lasted(&self, state: &State) -> bool {
-        state.meta.settled.since(self.first) >= PLACEMENT_ROUNDS
+        state.rounds.settled.since(self.first) >= PLACEMENT_ROUNDS
     }
 
     fn is_recent(&self, state: &State) -> bool {
         let wait_ms = if self.is_expulsion() { REFUSED_WAIT_MS + RETRY_MS } else { RETRY_MS };
-        let rounds = (2 * FULL_RETRY_ROUNDS).max(wait_ms / state.meta.settings.interval_ms.max(1));
-        state.meta.settled.since(self.latest) <= rounds
+        let rounds = (2 * FULL_RETRY_ROUNDS).max(wait_ms / state.settings.active.interval_ms.max(1));
+        state.rounds.settled.since(self.latest) <= rounds
     }
 
     const fn is_expulsion(&self) -> bool {
@@ -123,13 +123,13 @@ impl Refusals {
 
     /// Whether the operator has dropped the rule.
     fn is_lifted(&self, state: &State) -> bool {
-        breaks_port_rule(&self.rejection) && !state.meta.settings.requires_declared_port()
+        breaks_port_rule(&self.rejection) && !state.settings.active.requires_declared_port()
     }
 }
 
 /// `None` if no ban is in force.
 fn last_banned_round(member: &Member, state: &State) -> Option<RoundId> {
-    (member.hot.standing == Standing::Banned && member.hot.until >= state.meta.settled).then_some(member.hot.until)
+    (member.hot.standing == Standing::Banned && member.hot.until >= state.rounds.settled).then_some(member.hot.until)
 }
 
 /// The members, apart from those of lists, that may be refused without this super knowing it.
@@ -188,7 +188,7 @@ impl RefusedMembers {
         let Some(reason) = reason(rejection) else { return };
 
         let mut lists = self.0.write();
-        let latest = state.meta.settled;
+        let latest = state.rounds.settled;
         let is_member = state.members.contains_key(&node);
         let list = if is_member { &mut lists.members } else { &mut lists.strangers };
         let first = list.get(&node).map(|before| before.first);
@@ -218,7 +218,7 @@ impl RefusedMembers {
             let has_place = member.is_none_or(Member::has_answered) && refusals.has_lasted(state);
             // A member that is banned for its absence tries again only after the ban, so its time begins then.
             if member.is_some_and(|member| last_banned_round(member, state).is_some()) {
-                refusals.latest = state.meta.settled;
+                refusals.latest = state.rounds.settled;
             }
             refusals.is_recent(state) && !has_place && !refusals.is_lifted(state)
         });
@@ -318,7 +318,7 @@ mod tests {
         assert!(refused.view(&state).is_none());
 
         for (wait_ms, code) in [(REFUSED_WAIT_MS, Some(RefusalView::READMITTED)), (2 * REFUSED_WAIT_MS, None)] {
-            state.meta.settled = RoundId(wait_ms / state.meta.settings.interval_ms);
+            state.rounds.for_test().settled = RoundId(wait_ms / state.settings.active.interval_ms);
             refused.update(&state);
             assert_eq!(refused.refusal(&node, &state).map(|refusal| refusal.code).as_deref(), code);
         }
@@ -341,7 +341,7 @@ mod tests {
         for (node, name) in [(placed, "a"), (unplaced, "b"), (stranger, "<c>")] {
             refused.insert(node, name, &full, &state);
         }
-        let hot = &mut state.members.get_mut(&placed).unwrap().hot;
+        let hot = &mut state.members.for_test().by_key.get_mut(&placed).unwrap().hot;
         (hot.queue_state, hot.presence) = (QueueState::Queued, Presence::Up);
 
         assert!(
@@ -354,7 +354,7 @@ mod tests {
         assert_eq!(refused.view(&state).map(|all| (all.count, all.nodes.len())), Some((1 + STRANGERS, NAMED)));
 
         let mut summary_after = |round| {
-            state.meta.settled = RoundId(round);
+            state.rounds.for_test().settled = RoundId(round);
             refused.update(&state);
             refused.waiting(&state).map(|waiting| waiting.alert().summary)
         };
@@ -364,10 +364,10 @@ mod tests {
         assert_eq!(summary_after(2 * FULL_RETRY_ROUNDS + 1), None);
 
         refused.insert(unplaced, "b", &full, &state);
-        let hot = &mut state.members.get_mut(&unplaced).unwrap().hot;
+        let hot = &mut state.members.for_test().by_key.get_mut(&unplaced).unwrap().hot;
         (hot.standing, hot.until) = (Standing::Banned, RoundId(100));
         for (round, is_open) in [(100, true), (101, true), (101 + 2 * FULL_RETRY_ROUNDS, false)] {
-            state.meta.settled = RoundId(round);
+            state.rounds.for_test().settled = RoundId(round);
             refused.update(&state);
             assert_eq!(refused.waiting(&state).is_some(), is_open, "a banned member has time to try again: {round}");
         }

@@ -97,7 +97,7 @@ fn latest_keys(
     numbers: &[MemberNumber],
 ) -> Result<Vec<Option<NodeId>>, StoreError> {
     let known: Vec<Option<NodeId>> =
-        cluster.read_state(|state| numbers.iter().map(|number| state.numbers.get(number).copied()).collect());
+        cluster.read_state(|state| numbers.iter().map(|number| state.members.numbers.get(number).copied()).collect());
     let removed = numbers.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);
     let mut removed = store.past_members(&removed.collect::<Vec<_>>())?.into_iter();
     Ok(known.into_iter().map(|key| key.or_else(|| removed.next()?)).collect())

@@ -150,7 +150,7 @@ impl ShadowRunner {
     /// back that far. `None` if the state no longer contains the policy.
     fn start(&self, slot: Slot, target: ShadowRun) -> Result<Option<RunningShadow>, StoreError> {
         // If no round was settled since then, the present state is equivalent, and no history is needed.
-        let present = self.group.read(|state| (state.meta.settled == target.round).then(|| state.clone()));
+        let present = self.group.read(|state| (state.rounds.settled == target.round).then(|| state.clone()));
         let (state, is_partial) = match present {
             Some(state) => (state, false),
             None => match self.store.state_at(target.since)? {
@@ -217,7 +217,7 @@ impl ShadowRunner {
     fn publish_round(&self, slot: Slot, policy: Digest, round: &RoundDifference) {
         self.metrics.count_shadow_round(slot, round.differing_points, round.differing_standings, round.fault.is_some());
         // Do not publish old rounds that the shadow only processes to catch up.
-        if round.round.plus(LIVE_ROUNDS) >= self.group.read(|state| state.meta.settled) {
+        if round.round.plus(LIVE_ROUNDS) >= self.group.read(|state| state.rounds.settled) {
             self.events.publish_shadow_round(slot, policy, round, self.group.now_ms());
         }
     }

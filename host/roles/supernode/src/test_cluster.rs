@@ -112,7 +112,7 @@ impl TestCluster {
 
     /// Returns the reply; `None` if the command is rejected.
     pub fn apply(&mut self, command: Command) -> Option<Reply> {
-        let index = LogIndex(self.state.meta.applied.0 + 1);
+        let index = LogIndex(self.state.group.applied.0 + 1);
         let outcome = self.state.apply(index, &command);
         let reply = outcome.reply.clone().ok();
         self.log.push((Entry { index, command }, outcome));
@@ -129,7 +129,7 @@ impl TestCluster {
 
     /// Signs a request with the key of the owner, or else of the node. All keys must come from [`TestCluster::key`].
     pub fn ask_as_owner(&mut self, node: NodeId, action: OwnerAction) -> bool {
-        let now_ms = self.state.meta.stamp_ms;
+        let now_ms = self.state.clock.stamp_ms;
         let mut payload = match &action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
                 json!({ "start_ms": start_ms, "duration_ms": duration_ms })
@@ -142,7 +142,7 @@ impl TestCluster {
         };
 
         let member = &self.state.members[&node];
-        let cluster = &self.state.meta.cluster;
+        let cluster = &self.state.group.cluster;
         let signer = member.owner_key().unwrap_or(node);
         payload["cluster"] = cluster.to_string().into();
         payload["node"] = node.to_string().into();
@@ -177,7 +177,7 @@ impl TestCluster {
         let mut report = testing::report(&self.state, seen);
         report.guard_result = guard::evaluate(&report, &self.state);
         report.guard_result.causes |= causes;
-        let now_ms = self.state.meta.settled_ms + self.state.meta.settings.interval_ms;
+        let now_ms = self.state.rounds.settled_ms + self.state.settings.active.interval_ms;
         let settle = testing::settlement(&self.state, report, &self.policy, &self.policy, now_ms);
         self.accept(Command::Settle(Box::new(settle.clone())));
         settle
@@ -191,6 +191,6 @@ impl TestCluster {
             rounds > 0
         };
         let outlooks = projection.map(|projection| projection.run(&self.policy, has_time));
-        EarlyWarnings::new(self.state.meta.settled, outlooks.unwrap_or_default())
+        EarlyWarnings::new(self.state.rounds.settled, outlooks.unwrap_or_default())
     }
 }

@@ -55,7 +55,7 @@ pub struct Reading {
 impl Reading {
     /// Reads a member from the state of a super.
     pub fn of_member(node: &NodeId, member: &Member, cluster: &State) -> Self {
-        let now_ms = cluster.meta.settled_ms;
+        let now_ms = cluster.rounds.settled_ms;
         let outage = member.lasting_outage();
         let is_old = outage.is_some_and(|outage| outage.duration_ms(now_ms) > LATELY_MS);
         let diagnosis = Diagnosis::of(node, member, Evidence::default(), cluster);
@@ -66,7 +66,7 @@ impl Reading {
             list: ListMembership::of(member),
             url: url_of(member, cluster),
             state: Some(diagnosis.state),
-            until_ms: (member.hot.until > cluster.meta.settled).then(|| cluster.round_end_ms(member.hot.until)),
+            until_ms: (member.hot.until > cluster.rounds.settled).then(|| cluster.round_end_ms(member.hot.until)),
             is_warned: member.hot.standing == Standing::Warned,
             outage: outage.map(|outage| OutageView::diagnosed(outage, &diagnosis, now_ms)),
             is_confirmed: member.confirmed_outage().is_some(),
@@ -78,7 +78,7 @@ impl Reading {
             has_left_long_ago: is_old && !member.hot.queue_state.is_queued(),
         };
 
-        let is_missing = member.hot.standing == Standing::Banned && member.is_missing_despite_ban(&cluster.meta);
+        let is_missing = member.hot.standing == Standing::Banned && member.is_missing_despite_ban(cluster);
         reading.refined(diagnosis.cause, is_missing)
     }
 

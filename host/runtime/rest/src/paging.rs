@@ -320,7 +320,7 @@ pub trait HistoryCursor: Cursor {
 
 impl HistoryCursor for RoundId {
     fn end(state: &Cluster) -> Self {
-        state.meta.settled
+        state.rounds.settled
     }
     fn is_beyond(&self, end: &Self) -> bool {
         self > end
@@ -329,7 +329,7 @@ impl HistoryCursor for RoundId {
 
 impl HistoryCursor for LineKey {
     fn end(state: &Cluster) -> Self {
-        Self { index: state.meta.applied, part: u32::MAX }
+        Self { index: state.group.applied, part: u32::MAX }
     }
     fn is_beyond(&self, end: &Self) -> bool {
         self.index > end.index
@@ -338,7 +338,7 @@ impl HistoryCursor for LineKey {
 
 impl HistoryCursor for MoveKey {
     fn end(state: &Cluster) -> Self {
-        Self { round: state.meta.settled, index: state.meta.applied, node: NodeId([0xff; 32]) }
+        Self { round: state.rounds.settled, index: state.group.applied, node: NodeId([0xff; 32]) }
     }
     fn is_beyond(&self, end: &Self) -> bool {
         self.index > end.index

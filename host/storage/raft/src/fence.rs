@@ -43,7 +43,7 @@ impl Fence {
     pub(crate) fn new(machine: Machine, is_stored: bool) -> Self {
         // This is not stored, so that an operator who has upgraded one super too early can return to the old release.
         let started_below_live =
-            machine.read(|state| state.is_created() && state.meta.level < FeatureLevel::OLDEST_LIVE);
+            machine.read(|state| state.is_created() && state.settings.level < FeatureLevel::OLDEST_LIVE);
         Self { machine, started_below_live, is_set: is_stored.into(), level: 0.into() }
     }
 
@@ -59,8 +59,8 @@ impl Fence {
         let state = if is_live { self.machine.try_lock_state() } else { Some(self.machine.lock_state()) };
         let Some(state) = state else { return known };
 
-        self.level.fetch_max(state.meta.level.0, Ordering::AcqRel);
-        state.meta.level
+        self.level.fetch_max(state.settings.level.0, Ordering::AcqRel);
+        state.settings.level
     }
 
     #[cfg(test)]

@@ -272,10 +272,9 @@ impl Shared {
         began: Instant,
         from_snapshot: bool,
     ) -> AppliedBatch {
-        let meta = &state.meta;
-        let index = meta.applied;
-        let settled = meta.settled;
-        let time = StateTime::of(meta);
+        let index = state.group.applied;
+        let settled = state.rounds.settled;
+        let time = StateTime::of(state);
         AppliedBatch { last_applied, index, settled, time, commands, duration: began.elapsed(), from_snapshot }
     }
 

@@ -135,7 +135,7 @@ impl ReplicaFiles {
 
     /// The index of the last entry in the log or in the state; 0 on a new disk.
     pub(crate) fn last_index(&self) -> u64 {
-        self.head.last.map_or(0, |last| last.index).max(self.state.meta.applied.0)
+        self.head.last.map_or(0, |last| last.index).max(self.state.group.applied.0)
     }
 
     /// The identity of the log's owner; `None` on a new disk.
@@ -182,7 +182,7 @@ impl ReplicaFiles {
         if let Some(found) = self.head.identity.take_if(|found| *found != identity) {
             return Err(OpenError::OtherLog { found: Box::new(found), expected: Box::new(identity) });
         }
-        let found = self.state.meta.cluster.clone();
+        let found = self.state.group.cluster.clone();
         if found != ClusterId::default() && found != identity.cluster {
             return Err(OpenError::OtherState { found, expected: identity.cluster });
         }

@@ -1,4 +1,4 @@
-//! Proposes commands, and gets the read index for linearizable reads.
+//! Proposes commands.
 //!
 //! The leader accepts commands; the others forward theirs to it. A leader rejects them while no majority answers it,
 //! which happens at every start and on an overloaded machine. Such a rejection is not final: the command is retried
@@ -13,40 +13,36 @@ use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _};
 use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
-use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::errors::{ClientWriteError, ForwardToLeader};
+use openraft::metrics::RaftServerMetrics;
 use openraft::raft::WriteOption;
+use openraft::type_config::alias::WatchReceiverOf;
 use parking_lot::Mutex;
 use store::{EncodedCommand, Exclusion};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use wire::raft::{COMMAND_BYTES, FORWARD_BYTES, FORWARD_COMMANDS};
+use wire::raft::{FORWARD_BYTES, FORWARD_COMMANDS};
 
+use self::proposal::{Attempt, Proposal, Retry, note_attempts};
 use crate::group::{Core, GroupError, Inner};
 use crate::messages::calls::LeaderAnswer;
 use crate::network::CallError;
-use crate::types::{RaftPlace, Types};
+use crate::types::Types;
 
 mod leader_call;
+mod proposal;
+mod read_index;
 
 /// Time limit for an answer: long enough for an election and a slow disk, short enough for a user who waits.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two attempts while no leader is known. A change of leader ends the pause early.
+/// Pause between two attempts while no leader is known.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How long a read or a write waits for the one before it, which may depend on a super that is distant or has failed.
 const PREVIOUS_CALL_WAIT: Duration = Duration::from_millis(10);
 
 pub(crate) type ProposeResult = Result<Result<Reply, Rejection>, GroupError>;
-
-/// The result of one attempt.
-enum Attempt<T> {
-    Done(T),
-    /// The command was not accepted, so nothing was done. Contains the leader's replica id, if it is known: then retry
-    /// there at once, otherwise after a pause.
-    NotLeader(Option<u64>),
-}
 
 /// Which proposals share a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,7 +66,7 @@ pub(crate) struct Waiting {
 
 struct WaitingProposal {
     command: EncodedCommand,
-    result: oneshot::Sender<Attempt<ProposeResult>>,
+    result: oneshot::Sender<Attempt>,
 }
 
 impl Inner {
@@ -90,64 +86,45 @@ impl Inner {
         };
 
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
-        let mut answers: Vec<Option<ProposeResult>> = commands
-            .iter()
-            .map(|command| (command.bytes().len() > COMMAND_BYTES).then_some(Err(GroupError::TooLong)))
-            .collect();
+        let mut proposals: Vec<Proposal> = commands.into_iter().map(Proposal::new).collect();
         let mut metrics = core.raft.server_metrics();
-        let mut known_leader = None;
+        let mut leader = core.id;
 
-        loop {
-            let pending: Vec<usize> =
-                answers.iter().enumerate().filter(|(_, answer)| answer.is_none()).map(|(at, _)| at).collect();
-            if pending.is_empty() {
-                break;
+        // The error of all that are still open.
+        let error = loop {
+            let open: Vec<EncodedCommand> = proposals.iter().filter_map(Proposal::open_command).cloned().collect();
+            if open.is_empty() {
+                break GroupError::Unknown;
             }
 
-            let batch: Vec<_> = pending.iter().filter_map(|at| commands.get(*at).cloned()).collect();
-            let attempts = Self::attempt(inner, core, known_leader.take().unwrap_or(core.id), batch, deadline).await;
-            let mut next = None;
-            let mut has_progress = false;
-            for (at, attempt) in pending.into_iter().zip(attempts) {
-                match attempt {
-                    Attempt::Done(answer) => {
-                        has_progress = true;
-                        if let Some(slot) = answers.get_mut(at) {
-                            *slot = Some(answer);
-                        }
-                    }
-                    Attempt::NotLeader(leader) => next = next.or(leader),
+            let attempts = Self::attempt(inner, core, leader, open, deadline).await;
+            leader = match note_attempts(&mut proposals, attempts, core.id) {
+                Retry::Nothing => break GroupError::Unknown,
+                Retry::At(leader) => leader,
+                Retry::AfterPause => {
+                    inner.pause(&mut metrics, deadline).await;
+                    core.id
                 }
-            }
-            if answers.iter().all(Option::is_some) {
-                break;
-            }
-
-            known_leader = next.filter(|leader| *leader != core.id);
-            // If an answer named the leader, retry there at once. Otherwise wait for a change.
-            let retry_at = Instant::now() + RETRY_PAUSE;
-            if known_leader.is_none() && !has_progress {
-                tokio::select! {
-                    biased;
-                    () = sleep_until(retry_at.min(deadline)) => {}
-                    Ok(()) = metrics.changed() => {}
-                    () = inner.stopping.cancelled() => {}
-                }
-            }
-
-            let error = if inner.stopping.is_cancelled() {
-                GroupError::Stopped
-            } else if Instant::now() >= deadline {
-                GroupError::NoLeader
-            } else {
-                continue;
             };
-            for answer in &mut answers {
-                answer.get_or_insert(Err(error));
-            }
-        }
 
-        answers.into_iter().map(|answer| answer.unwrap_or(Err(GroupError::Unknown))).collect()
+            if inner.stopping.is_cancelled() {
+                break GroupError::Stopped;
+            }
+            if Instant::now() >= deadline {
+                break GroupError::NoLeader;
+            }
+        };
+        proposals.into_iter().map(|proposal| proposal.answer_or(error)).collect()
+    }
+
+    /// Waits while no leader is known. A change of leader ends the pause early, and so does a stop.
+    async fn pause(&self, metrics: &mut WatchReceiverOf<Types, RaftServerMetrics<Types>>, deadline: Instant) {
+        tokio::select! {
+            biased;
+            () = sleep_until((Instant::now() + RETRY_PAUSE).min(deadline)) => {}
+            Ok(()) = metrics.changed() => {}
+            () = self.stopping.cancelled() => {}
+        }
     }
 
     /// Sends commands to the presumed leader. Single commands that are proposed at the same moment share one call.
@@ -157,7 +134,7 @@ impl Inner {
         leader: u64,
         commands: Vec<EncodedCommand>,
         deadline: Instant,
-    ) -> Vec<Attempt<ProposeResult>> {
+    ) -> Vec<Attempt> {
         if !core.introducer.fence.is_live() {
             return commands.iter().map(|_| Attempt::NotLeader(None)).collect();
         }
@@ -231,7 +208,7 @@ impl Inner {
         leader: u64,
         commands: &[EncodedCommand],
         deadline: Instant,
-    ) -> Vec<Attempt<ProposeResult>> {
+    ) -> Vec<Attempt> {
         if leader == core.id {
             return write_commands(core, commands, deadline).await;
         }
@@ -301,91 +278,6 @@ impl Inner {
         }
     }
 
-    /// Callers share a read only if it begins after their call. An earlier one could miss an acknowledged command.
-    pub(crate) async fn linearizable(inner: &Arc<Self>) -> Result<LogIndex, GroupError> {
-        let (result, read) = oneshot::channel();
-        let is_first = {
-            let mut waiting = inner.waiting.reads.lock();
-            waiting.push(result);
-            waiting.len() == 1
-        };
-        if is_first {
-            inner.spawn(Box::pin(Self::read_for_waiting(Arc::clone(inner))));
-        }
-        read.await.unwrap_or(Err(GroupError::Stopped))
-    }
-
-    async fn read_for_waiting(inner: Arc<Self>) {
-        let _lock = timeout(PREVIOUS_CALL_WAIT, inner.waiting.read_lock.lock()).await;
-        // Tasks that are ready to run join this read.
-        tokio::task::yield_now().await;
-        let mut results = std::mem::take(&mut *inner.waiting.reads.lock());
-        let Some(applied) = while_awaited(&mut results, inner.catch_up()).await else { return };
-        for result in results {
-            let _has_given_up = result.send(applied);
-        }
-    }
-
-    /// Gets the leader's read index, and waits until it is applied here.
-    async fn catch_up(&self) -> Result<LogIndex, GroupError> {
-        let core = self.core()?;
-        let deadline = Instant::now() + PROPOSE_TIMEOUT;
-        let mut metrics = core.raft.server_metrics();
-        let mut known_leader = None;
-
-        loop {
-            let read_index = match known_leader.take() {
-                Some(leader) if leader != core.id => match core.replica(leader) {
-                    Some(replica) => {
-                        let call = Box::pin(self.calls.read_index(core.route(leader), &replica, deadline));
-                        let called = self.call_leader(core.route(leader), &replica, Duration::ZERO, call).await;
-                        called.unwrap_or_else(|error| {
-                            tracing::debug!(%error, "the leader did not return a read index");
-                            LeaderAnswer::NotLeader(None)
-                        })
-                    }
-                    None => LeaderAnswer::NotLeader(None),
-                },
-                _ => self.local_read_index(core).await.map_err(|_| core.stop_error())?,
-            };
-
-            match read_index {
-                LeaderAnswer::Answer(None) => return Ok(LogIndex(0)),
-                LeaderAnswer::Answer(Some(place)) => {
-                    let applied = self.wait_until_applied(core, place, deadline).await;
-                    // The entries that were applied meanwhile may have shown that the state is wrong.
-                    return self.core().and(applied);
-                }
-                LeaderAnswer::NotLeader(leader) => known_leader = leader.filter(|leader| *leader != core.id),
-            }
-
-            if known_leader.is_none() {
-                tokio::select! {
-                    biased;
-                    () = sleep_until((Instant::now() + RETRY_PAUSE).min(deadline)) => {}
-                    Ok(()) = metrics.changed() => {}
-                    () = self.stopping.cancelled() => return Err(GroupError::Stopped),
-                }
-            }
-            if Instant::now() >= deadline {
-                return Err(GroupError::NoLeader);
-            }
-        }
-    }
-
-    /// The last entry that a read must see, if this replica leads. A majority has to confirm that it still leads, so
-    /// the result does not depend on any clock.
-    pub(crate) async fn local_read_index(&self, core: &Core) -> Result<LeaderAnswer<Option<RaftPlace>>, Fatal<Types>> {
-        match core.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
-            Ok((until, _)) => Ok(LeaderAnswer::Answer(Some(*until.log_id()))),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-                Ok(LeaderAnswer::NotLeader(forward.leader_id))
-            }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Ok(LeaderAnswer::NotLeader(None)),
-            Err(RaftError::Fatal(fatal)) => Err(fatal),
-        }
-    }
-
     /// Proposes a command here; `None` if this replica does not lead, or no majority answers it yet.
     pub(crate) async fn propose_locally(&self, core: &Core, command: &EncodedCommand) -> Option<ProposeResult> {
         let attempts = write_commands(core, std::slice::from_ref(command), Instant::now() + PROPOSE_TIMEOUT).await;
@@ -393,25 +285,6 @@ impl Inner {
             Attempt::Done(answer) => Some(answer),
             Attempt::NotLeader(_) => None,
         }
-    }
-
-    async fn wait_until_applied(
-        &self,
-        core: &Core,
-        until: RaftPlace,
-        deadline: Instant,
-    ) -> Result<LogIndex, GroupError> {
-        let mut metrics = core.raft.data_metrics();
-        let reached = async {
-            loop {
-                let applied = metrics.borrow_and_update().last_applied;
-                if applied.is_some_and(|applied| applied.index >= until.index) {
-                    return Ok(LogIndex(until.index));
-                }
-                metrics.changed().await.map_err(|_| core.stop_error())?;
-            }
-        };
-        timeout_at(deadline, reached).await.unwrap_or(Err(GroupError::NoLeader))
     }
 }
 
@@ -449,7 +322,7 @@ fn proposed_by(node: NodeId, mut command: Command) -> EncodedCommand {
 }
 
 /// Proposes commands here, as long as this replica leads.
-async fn write_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
+async fn write_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt> {
     let allowed: Vec<bool> = {
         let check = core.machine.state_check().lock();
         commands.iter().map(|command| check.allows(command)).collect()
@@ -473,7 +346,7 @@ async fn write_commands(core: &Core, commands: &[EncodedCommand], deadline: Inst
 
 /// Appends commands to the log, and waits for their results. Once openraft has a command, other replicas may store it
 /// even if this one cannot. So from then on, every failure is [`GroupError::Unknown`].
-async fn append_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
+async fn append_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
     let written = core.raft.client_write_many(commands.iter().cloned(), WriteOption::default()).await;
     let mut written = match written {

@@ -177,7 +177,7 @@ impl Group {
         let identity = match files.identity() {
             Some(identity) => Some(identity.clone()),
             None if state.is_created() => {
-                Some(Identity { cluster: state.meta.cluster.clone(), replica: 0, key: options.key })
+                Some(Identity { cluster: state.group.cluster.clone(), replica: 0, key: options.key })
             }
             None if options.may_create_cluster => {
                 Some(Identity { cluster: options.create_cluster.cluster.clone(), replica: 0, key: options.key })
@@ -188,7 +188,7 @@ impl Group {
             && options.may_create_cluster
             && identity.as_ref().is_some_and(|identity| identity.replica == 0);
 
-        let time = Arc::new(ClusterClock::new(&state.meta, files.last_index(), wall));
+        let time = Arc::new(ClusterClock::new(state, files.last_index(), wall));
         let view = Arc::new(StateView::new(Arc::clone(&time), options.watcher));
         let create_cluster = match &identity {
             Some(identity) if creates_cluster => {
@@ -315,10 +315,10 @@ fn core_error(error: impl fmt::Display) -> StartError {
 /// Checks that the state, the log and the config name the same cluster and the same key.
 fn check(options: &GroupOptions, state: &State, identity: Option<&Identity>) -> Result<(), StartError> {
     let configured = &options.create_cluster.cluster.id;
-    let cluster_of_state = state.is_created().then_some(&state.meta.cluster);
+    let cluster_of_state = state.is_created().then_some(&state.group.cluster);
     let clusters = [cluster_of_state, identity.map(|identity| &identity.cluster)];
     // A state without a log belongs to the super that created the cluster.
-    let founder = state.meta.seats.first().map(|row| row.holder.node).filter(|_| identity.is_none());
+    let founder = state.group.seats.first().map(|row| row.holder.node).filter(|_| identity.is_none());
     let key = identity.map(|identity| identity.key).or(founder);
     Ok(store::check_identity(clusters.into_iter().flatten(), key, configured, options.key)?)
 }

@@ -106,10 +106,10 @@ mod tests {
     fn readers_see_the_previous_state_until_an_update_of_a_copy_is_finished() {
         let lock = StateLock::default();
         let mut update = lock.update_copy();
-        update.state().meta.settled = RoundId(1);
-        assert_eq!(lock.state.try_read().unwrap().meta.settled, RoundId(0));
+        update.state().rounds.for_test().settled = RoundId(1);
+        assert_eq!(lock.state.try_read().unwrap().rounds.settled, RoundId(0));
         assert!(lock.try_update().is_none(), "the copy would overwrite this update");
-        update.finish(|state| assert!(state.meta.settled == RoundId(1) && lock.state.try_read().is_none()));
-        assert_eq!(lock.try_update().unwrap().state().meta.settled, RoundId(1));
+        update.finish(|state| assert!(state.rounds.settled == RoundId(1) && lock.state.try_read().is_none()));
+        assert_eq!(lock.try_update().unwrap().state().rounds.settled, RoundId(1));
     }
 }

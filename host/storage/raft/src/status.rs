@@ -147,7 +147,7 @@ pub(crate) fn membership_index(metrics: &RaftMetrics<Types>) -> LogIndex {
 pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) -> Vec<Member> {
     let election_timeout = inner.timing.election_max;
     let seats: BTreeMap<NodeId, Seat> =
-        inner.view.read(|state| state.meta.seats.iter().map(|row| (row.holder.node, row.seat)).collect());
+        inner.view.read(|state| state.group.seats.iter().map(|row| (row.holder.node, row.seat)).collect());
     let config = metrics.membership_config.membership();
     let voters: BTreeSet<u64> = config.voter_ids().collect();
     let leads = metrics.state.is_leader();

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kernel::Meta;
+use kernel::State;
 use kernel::base::limits::CLOCK_OFF_MS;
 use kernel::model::time::AdjustTime;
 use kernel::rules::time::clock::{Clock, OwnClock, Reading, Stamp, StateTime};
@@ -38,9 +38,9 @@ pub(crate) struct ClusterClock {
 }
 
 impl ClusterClock {
-    pub(crate) fn new(meta: &Meta, stored_until: u64, wall: Arc<dyn WallClock>) -> Self {
+    pub(crate) fn new(state: &State, stored_until: u64, wall: Arc<dyn WallClock>) -> Self {
         let this = Self { wall, started: Instant::now(), clock: Mutex::default(), stored_until };
-        this.observe(0, StateTime::of(meta));
+        this.observe(0, StateTime::of(state));
         this
     }
 
@@ -90,7 +90,7 @@ impl ClusterClock {
     }
 
     /// See [`Clock::compare`].
-    pub(crate) fn compare(&self, meta: &Meta, others: &[Reading]) -> Option<AdjustTime> {
-        self.clock.lock().compare(meta, self.machine_ms(), others, self.now_us())
+    pub(crate) fn compare(&self, state: &State, others: &[Reading]) -> Option<AdjustTime> {
+        self.clock.lock().compare(state, self.machine_ms(), others, self.now_us())
     }
 }

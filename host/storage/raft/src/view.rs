@@ -48,7 +48,7 @@ impl StateView {
     /// Sets the state machine, once this replica runs.
     pub(crate) fn set_machine(&self, machine: Machine) {
         let machine = self.machine.get_or_init(|| machine);
-        let now = machine.read(|state| Applied { index: state.meta.applied, settled: state.meta.settled });
+        let now = machine.read(|state| Applied { index: state.group.applied, settled: state.rounds.settled });
         self.applied.send_replace(now);
     }
 

@@ -66,7 +66,7 @@ impl ReplayPolicies {
         let row = row.filter(|row| Digest::of_policy(row.component, Digest::of(row.config.as_bytes())) == digest);
         let row = row.ok_or(ReplayError::DigestMismatch(digest))?;
 
-        let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
+        let uploaded = state.policies.components.get(&row.component).filter(|bytes| !bytes.is_empty());
         let received = uploaded.or_else(|| self.components.get(&row.component)).map(AsRef::as_ref);
         let stored = self.keeps_components.then(|| self.loader.engine().stored_component(row.component)).flatten();
         let Some(bytes) = stored.as_deref().or(received) else {

@@ -66,7 +66,7 @@ pub struct Environment {
 impl Environment {
     /// The environment of a policy of `state`, or of one that this cluster stages now.
     pub fn of(state: &State, policy: &Digest) -> Self {
-        Self { wasi_answers: state.wasi_answers(policy), limits: state.meta.settings.policy_limits() }
+        Self { wasi_answers: state.wasi_answers(policy), limits: state.settings.active.policy_limits() }
     }
 
     /// Like [`Self::of`], with the limits that will apply when a candidate decides its first round.

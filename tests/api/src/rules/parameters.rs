@@ -78,7 +78,7 @@ async fn dry_run_previews_in_the_url_as_in_the_body() {
 
     for subject in Subject::ALL {
         let scene = subject.scene().await;
-        let applied = || scene.group.read(|state| state.meta.applied);
+        let applied = || scene.group.read(|state| state.group.applied);
 
         for sample in scene.samples.iter().filter(|sample| has_preview(sample.operation)) {
             let before = applied();

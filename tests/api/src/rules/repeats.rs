@@ -108,9 +108,9 @@ async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_co
     for subject in Subject::ALL {
         let scene = subject.scene().await;
         let state = || {
-            scene
-                .group
-                .read(|state| (state.sum(), state.members.clone(), state.wallets.clone(), state.policies.clone()))
+            scene.group.read(|state| {
+                (state.sum(), state.members.clone(), state.ledger.wallets.clone(), state.policies.clone())
+            })
         };
 
         for sample in &scene.samples {
@@ -138,7 +138,7 @@ async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_co
 #[tokio::test]
 async fn other_terms_under_the_same_name_are_a_conflict() {
     let rig = rig().await;
-    let until = rig.group.read(|state| state.meta.stamp_ms).to_string();
+    let until = rig.group.read(|state| state.clock.stamp_ms).to_string();
     let payout = json!({ "name": "march", "after": "february", "rate": "1", "decimals": 2 });
     let operator = json!({ "name": "ada", "role": "auditor", "digest": secret("ada"), "valid_ms": 600_000 });
     let permit = json!({ "digest": secret("permit"), "role": "follower", "valid_ms": 600_000 });

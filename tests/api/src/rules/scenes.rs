@@ -148,7 +148,7 @@ async fn validators() -> Scene {
 
     let attested = |root: &[u8]| {
         let attestation = Attestation {
-            cluster: rig.group.read(|state| state.meta.cluster.clone()),
+            cluster: rig.group.read(|state| state.group.cluster.clone()),
             batch: 1,
             attempt: 0,
             set_version: 1,
@@ -200,7 +200,7 @@ async fn wrong_clock() -> Scene {
     rig.settle_at(&[], true_ms + 40 * 86_400_000).await;
 
     let mut applied = rig.group.applied();
-    while rig.group.read(|state| state.meta.majority_offset_ms().is_none()) {
+    while rig.group.read(|state| state.clock.majority_offset_ms().is_none()) {
         applied.changed().await.unwrap();
     }
     Scene::of(rig, vec![plain("rewind_time", json!({ "time_ms": true_ms }))])

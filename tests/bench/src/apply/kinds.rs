@@ -77,7 +77,7 @@ fn commands() -> Vec<Kind> {
             n.state = State::default();
             n.creation()?
         },
-        StartTerm: Few => testing::start_term(n.state.meta.term.0 + 1, founder().id(), n.now_ms),
+        StartTerm: Few => testing::start_term(n.state.group.term.0 + 1, founder().id(), n.now_ms),
         UpdateSupers: All => testing::update_supers(u64::from(n.turn) + 1, vec![only_super()], n.now_ms),
         RaiseLevel: All => testing::raise_level(FeatureLevel::NEWEST, n.now_ms),
         AdjustTime: All => adjust_time(n, None),
@@ -273,7 +273,7 @@ fn operations() -> Vec<Kind> {
 
         RewindTime: All => {
             n.apply(&adjust_time(n, Some(-60_000)))?;
-            Operation::RewindTime { true_ms: n.state.meta.stamp_ms - 60_000 }
+            Operation::RewindTime { true_ms: n.state.clock.stamp_ms - 60_000 }
         },
         ConfirmTime: Few => Operation::ConfirmTime,
         Recover: Few => {
@@ -349,7 +349,7 @@ fn issue_permit(n: &Network) -> Operation {
 
 fn adjust_time(n: &Network, majority_ms: Option<i64>) -> Command {
     let clocks = ClockOffsets { majority_ms, differing_ms: Vec::new() };
-    Command::AdjustTime(AdjustTime { now_ms: n.now_ms, after: n.state.meta.time_changed_at(), jump_ms: 0, clocks })
+    Command::AdjustTime(AdjustTime { now_ms: n.now_ms, after: n.state.clock.time_changed_at(), jump_ms: 0, clocks })
 }
 
 fn earlier_record(n: &Network) -> RecordSet {

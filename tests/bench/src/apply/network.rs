@@ -76,12 +76,12 @@ impl Network {
     /// A copy that shares no members, so that no timed command has to copy them.
     pub(super) fn copy(&self) -> Self {
         let mut copy = self.clone();
-        copy.state.members.values_mut().for_each(|_| ());
+        copy.state.members.for_test().by_key.values_mut().for_each(|_| ());
         copy
     }
 
     pub(super) fn apply(&mut self, command: &Command) -> Result<()> {
-        let outcome = self.state.apply(LogIndex(self.state.meta.applied.0 + 1), command);
+        let outcome = self.state.apply(LogIndex(self.state.group.applied.0 + 1), command);
         outcome.reply.map(drop).map_err(|why| anyhow!("the kernel rejected `{}`: {why:?}", command.kind()))
     }
 
@@ -106,7 +106,7 @@ impl Network {
 
     /// The settlement of the next round, in which all members are up.
     pub(super) fn settlement(&mut self) -> Command {
-        self.now_ms += self.state.meta.settings.interval_ms;
+        self.now_ms += self.state.settings.active.interval_ms;
         let report = testing::report(&self.state, |_| Presence::Up);
         let [ban, reward] = [BAN, REWARD].map(NativePolicy::parse);
         Command::Settle(Box::new(testing::settlement(&self.state, report, &ban, &reward, self.now_ms)))
@@ -221,7 +221,7 @@ impl Network {
 
     fn proof(&self, payload_type: &str, mut fields: Value, signers: &[&NodeKey]) -> Result<Proof> {
         let object = fields.as_object_mut().context("a payload must be an object")?;
-        object.insert("cluster".into(), self.state.meta.cluster.to_string().into());
+        object.insert("cluster".into(), self.state.group.cluster.to_string().into());
         object.insert("expires_ms".into(), (self.now_ms + VALID_MS).into());
 
         let payload = fields.to_string().into_bytes();
@@ -232,7 +232,7 @@ impl Network {
     /// A signed request as a leader has it, with its signatures verified.
     pub(super) fn signed(&self, payload_type: &str, fields: Value, signers: &[&NodeKey]) -> Result<Command> {
         let proof = self.proof(payload_type, fields, signers)?;
-        Ok(proof.command(payload_type, &self.state.meta.cluster, self.now_ms, None)?)
+        Ok(proof.command(payload_type, &self.state.group.cluster, self.now_ms, None)?)
     }
 
     /// A request that the turn's follower has signed.
@@ -288,7 +288,7 @@ impl Network {
 impl Network {
     pub(super) fn order(&self) -> Command {
         let expires_ms = self.now_ms + VALID_MS;
-        let cluster = self.state.meta.cluster.to_string();
+        let cluster = self.state.group.cluster.to_string();
         let header = json!({ "cluster": cluster, "nonce": self.name("n"), "expires_ms": expires_ms });
         let payload = format!("{header}\nhello").into_bytes();
         let signature = self.follower_key().sign(RECORD_TYPE, &payload);
@@ -301,12 +301,12 @@ impl Network {
     /// Orders a record, and returns the number of its batch.
     pub(super) fn open_batch(&mut self) -> Result<u64> {
         self.apply(&self.order())?;
-        Ok(self.state.meta.records.batch)
+        Ok(self.state.records.counters.batch)
     }
 
     fn attestation(&mut self) -> Result<Attestation> {
         let number = self.open_batch()?;
-        let batch = self.state.batches.get(&number).context("the record was refused")?;
+        let batch = self.state.records.batches.get(&number).context("the record was refused")?;
         self.state.attestation(batch, &[0]).context("the batch has no attestation")
     }
 
@@ -340,20 +340,19 @@ impl Network {
             self.settle(TURNS)?;
         }
 
-        let meta = &self.state.meta;
         let statement = Statement {
-            cluster: meta.cluster.clone(),
+            cluster: self.state.group.cluster.clone(),
             round: RoundId(u64::from(self.turn) + 1),
-            index: meta.applied,
+            index: self.state.group.applied,
             time_ms: self.now_ms,
-            settlement: meta.settled_digest,
-            set_version: self.state.validators.version,
+            settlement: self.state.rounds.settled_digest,
+            set_version: self.state.records.validators.version,
             count: 1,
             root: self.digest("root"),
         };
         let signatures = vec![(validator().id(), validator().sign(STATEMENT_TYPE, &statement.payload()))];
         let signed = SignedStatement { statement, signatures };
-        Ok(Command::SealStatement(Box::new(SealStatement { signed, previous: meta.statement })))
+        Ok(Command::SealStatement(Box::new(SealStatement { signed, previous: self.state.ledger.statement })))
     }
 }
 

@@ -76,8 +76,8 @@ pub(crate) fn run_engine(arguments: &str) -> Result<()> {
     let (cluster, streams) = connected_members(members.parse()?, service)?;
     let queue: Arc<[NodeId]> = streams.read(|all| all.keys().copied().collect());
     let filter = Filter { networks: vec![Network { address: service.ip(), prefix: 32 }], ..Filter::default() };
-    let meta = &cluster.state.meta;
-    let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
+    let state = &cluster.state;
+    let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
     let (engine, runtime) = (Engine::new(Default::default()), tokio::runtime::Builder::new_current_thread().build()?);
     for (number, line) in (0_u128..).zip(std::io::stdin().lines()) {
         line?;

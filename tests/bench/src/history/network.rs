@@ -76,27 +76,28 @@ impl Network {
                 [0, 1, 2].map(|seat| u64::from(seat != unused_seat) * (base_us + random.below(20_000)));
             Member { round_trips_us, started_ms: now_ms - random.below(UPTIME_SECONDS * 1_000), down_until: RoundId(0) }
         };
-        let (members, base) = ((0..members).map(member).collect(), (RoundId(0), Arc::clone(&cluster.state.queue)));
+        let (members, base) =
+            ((0..members).map(member).collect(), (RoundId(0), Arc::clone(&cluster.state.members.queue)));
         Ok(Self { cluster, supers, members, data, random, base })
     }
 
     /// Observes, merges, decides and applies the next round. Members return when their bans are over.
     pub(crate) fn settle(&mut self, policies: &DefaultPolicies) -> Result<()> {
-        let meta = &self.cluster.state.meta;
-        let open = OpenRound { round: meta.settled.next(), term: meta.term, base: self.base.0 };
+        let state = &self.cluster.state;
+        let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: self.base.0 };
         let partials = self.observe(open);
-        self.cluster.now_ms += self.cluster.state.meta.settings.interval_ms;
+        self.cluster.now_ms += self.cluster.state.settings.active.interval_ms;
         let (state, now_ms) = (&self.cluster.state, self.cluster.now_ms);
         let sign = |partial: &PartialReport| {
-            let row = state.meta.seats.iter().find(|row| row.seat == partial.seat)?;
+            let row = state.group.seats.iter().find(|row| row.seat == partial.seat)?;
             Some(self.supers.iter().find(|key| key.id() == row.holder.node)?.sign_partial(partial.payload()))
         };
         let signed = partials.iter().filter_map(sign).collect();
         let inputs = DecisionInputs::gather(state, merge::merge(state, &open, &self.base.1, &partials), signed, now_ms);
         let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
-        self.base = (state.meta.settled, Arc::clone(&state.queue));
+        self.base = (state.rounds.settled, Arc::clone(&state.members.queue));
         let out = state.members.values().filter(|member| member.hot.queue_state.is_out());
-        let returning = out.filter(|member| member.hot.until < state.meta.settled);
+        let returning = out.filter(|member| member.hot.until < state.rounds.settled);
         let joins: Vec<_> = returning.map(|member| Command::Join(join(member.profile.number.0, now_ms))).collect();
         joins.into_iter().chain([Command::Settle(Box::new(settle))]).try_for_each(|command| self.cluster.apply(command))
     }
@@ -108,10 +109,10 @@ impl Network {
             secret: [(); 16].map(|()| random.next_u64() as u8),
             spread_ms: 4_000,
             readings: ReadingColumns::missing(state.reading_names(), queue.len()),
-            holdings_digest: state.meta.holdings_digest,
-            ..testing::partial_report(&state.meta.cluster, open, seat, queue.len())
+            holdings_digest: state.ledger.holdings_digest,
+            ..testing::partial_report(&state.group.cluster, open, seat, queue.len())
         };
-        let seats = state.meta.seats.iter().filter(|row| row.takes_part(&open));
+        let seats = state.group.seats.iter().filter(|row| row.takes_part(&open));
         let mut partials: Vec<_> = seats.map(|row| row.seat).map(empty).collect();
         for (at, node) in queue.iter().enumerate() {
             let number = state.members.get(node).map(|member| member.profile.number.0 as usize);
@@ -131,7 +132,7 @@ impl Network {
                 measure_readings(&mut partial.readings, at, random);
                 partial.rtt.push(rtt_code((us + jitter_us(random, us)) as u32));
                 let uptime =
-                    (self.cluster.now_ms + random.below(state.meta.settings.interval_ms) - member.started_ms) / 1_000;
+                    (self.cluster.now_ms + random.below(state.settings.active.interval_ms) - member.started_ms) / 1_000;
                 if self.data == PongData::Uptime && uptime > 0 {
                     partial.data.push(Indexed { index: at as u32, value: uptime });
                 }

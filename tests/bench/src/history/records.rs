@@ -52,10 +52,10 @@ impl RecordSource {
     }
 
     fn order(&mut self, cluster: &BenchCluster, expires_ms: u64) -> Order {
-        let meta = &cluster.state.meta;
+        let state = &cluster.state;
         let author = member_key(self.random.below(10) as u32);
         let nonce = self.random.next_u64().to_string();
-        let header = json!({ "cluster": meta.cluster.to_string(), "nonce": nonce, "expires_ms": expires_ms });
+        let header = json!({ "cluster": state.group.cluster.to_string(), "nonce": nonce, "expires_ms": expires_ms });
         let mut payload = format!("{header}\n").into_bytes();
         payload.extend((0..BODY_BYTES).map(|_| self.random.next_u64() as u8));
         let signature = author.sign(RECORD_TYPE, &payload);
@@ -64,16 +64,16 @@ impl RecordSource {
         let ingress = member_key(10);
         let nonce = [(); 16].map(|()| self.random.next_u64() as u8);
         let digests = vec![record.digest()];
-        let payload = ForwardPayload { cluster: meta.cluster.clone(), nonce, expires_ms, digests }.payload();
+        let payload = ForwardPayload { cluster: state.group.cluster.clone(), nonce, expires_ms, digests }.payload();
         let forward = Forward { ingress: ingress.id(), signature: ingress.sign(FORWARD_TYPE, &payload), payload };
 
         let records = vec![SubmittedRecord { record, forward: 0, expires_ms }];
-        Order { now_ms: cluster.now_ms, forwards: vec![forward], records, via: meta.leader }
+        Order { now_ms: cluster.now_ms, forwards: vec![forward], records, via: state.group.leader }
     }
 
     fn seal(&self, cluster: &BenchCluster) -> Result<Seal> {
         let state = &cluster.state;
-        let waiting = state.record_index.pending.first().and_then(|number| state.batches.get(number));
+        let waiting = state.records.index.pending.first().and_then(|number| state.records.batches.get(number));
         let batch = waiting.context("the record was refused")?;
         let attestation = state.attestation(batch, &[0]).context("the batch has several records")?;
 
@@ -88,7 +88,7 @@ impl RecordSource {
         Ok(Seal {
             batch: batch.number,
             attempt: batch.attempt,
-            set_version: state.validators.version,
+            set_version: state.records.validators.version,
             codes: vec![0],
             signatures,
             times: Some(times),

@@ -15,14 +15,20 @@ const NODES_PER_OWNER: u32 = 4;
 
 /// Settles rounds without a column and with each one, in turns. Returns whether all targets were met.
 pub(super) fn compare(cluster: &mut BenchCluster, policies: &DefaultPolicies, rounds: u32) -> Result<bool> {
-    for member in cluster.state.members.values_mut() {
+    for member in cluster.state.members.for_test().by_key.values_mut() {
         let number = member.profile.number.0;
         member.profile.labels = Some(Labels::new([("country", format!("C{}", number % COUNTRIES))])?);
         let owner = NodeId(Digest::of(&(number / NODES_PER_OWNER).to_le_bytes()).0);
         member.profile.owner.get_or_insert_default().key = Some(OwnerKey::new(owner));
     }
     let mut settle = |column: Option<&str>, samples: &mut Samples| {
-        let row = cluster.state.policies.get_mut(&policies.reward.digest).context("no reward policy is active")?;
+        let row = cluster
+            .state
+            .policies
+            .for_test()
+            .by_digest
+            .get_mut(&policies.reward.digest)
+            .context("no reward policy is active")?;
         row.description.extra = Vec::from_iter(column.map(String::from));
         let observed = cluster.observe()?;
         samples.time(|| cluster.settle_observed(observed, policies).and_then(|()| cluster.commit()))

@@ -195,7 +195,7 @@ impl TestCluster {
     pub async fn rounds(&self, more: u64) -> RoundId {
         let running: Vec<Group> =
             self.supers.iter().filter_map(|supernode| supernode.node.as_ref()).map(group).collect();
-        let goal = running.iter().map(|group| group.read(|state| state.meta.settled.0)).max().unwrap() + more;
+        let goal = running.iter().map(|group| group.read(|state| state.rounds.settled.0)).max().unwrap() + more;
         for group in running {
             let mut applied = group.applied();
             timeout(HANG, applied.wait_for(|applied| applied.settled.0 >= goal)).await.unwrap().unwrap();

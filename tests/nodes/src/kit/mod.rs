@@ -46,7 +46,7 @@ pub fn follower_key(number: u8) -> NodeKey {
 
 /// Signs a payload, after adding the cluster and an expiry.
 pub fn sign(group: &Group, payload_type: &str, mut payload: Value, signers: &[&NodeKey]) -> Proof {
-    payload["cluster"] = group.read(|state| state.meta.cluster.to_string()).into();
+    payload["cluster"] = group.read(|state| state.group.cluster.to_string()).into();
     payload["expires_ms"] = (group.now_ms() + 600_000).into();
     let payload = payload.to_string().into_bytes();
     let signatures = signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect();
@@ -55,7 +55,7 @@ pub fn sign(group: &Group, payload_type: &str, mut payload: Value, signers: &[&N
 
 /// The command that an honest super builds from a signed request.
 pub fn signed(group: &Group, payload_type: &str, payload: Value, signers: &[&NodeKey]) -> Command {
-    let cluster = group.read(|state| state.meta.cluster.clone());
+    let cluster = group.read(|state| state.group.cluster.clone());
     sign(group, payload_type, payload, signers).command(payload_type, &cluster, group.now_ms(), None).unwrap()
 }
 
@@ -80,7 +80,7 @@ pub async fn until<T>(node: &Node, what: &str, condition: impl Fn(&State) -> Opt
         Ok(value) => value,
         Err(_) => panic!(
             "timeout while waiting for {what}; {:?}",
-            group.read(|s| (s.meta.settled, s.queue.len(), s.meta.suspect))
+            group.read(|s| (s.rounds.settled, s.members.queue.len(), s.rounds.suspect))
         ),
     }
 }

@@ -25,15 +25,15 @@ fn approval_alerts(node: &Node) -> Vec<api::view::Alert> {
 }
 
 async fn wait_for_rounds(node: &Node, rounds: u64) {
-    let last = group(node).read(|state| state.meta.settled.plus(rounds));
-    until(node, "more rounds", |state| (state.meta.settled >= last).then_some(())).await;
+    let last = group(node).read(|state| state.rounds.settled.plus(rounds));
+    until(node, "more rounds", |state| (state.rounds.settled >= last).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let lab = Lab::new();
     let super_1 = lab.start().await;
-    until(&super_1, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+    until(&super_1, "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(())).await;
 
     let [ada, bob] = [8, 9].map(follower_key);
     let keys = json!([{ "name": "ada", "key": ada.id().to_string() }, { "name": "bob", "key": bob.id().to_string() }]);

@@ -257,7 +257,7 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
     set(&group(&super_1), "round.interval_ms", &rounds_of(500).interval_ms.to_string()).await;
     until(&super_1, "the component", |state| state.active(Slot::Check).map(drop)).await;
     set(&group(&super_1), "round.interval_ms", "3600000").await;
-    until(&super_1, "long rounds", |state| (state.meta.settings.interval_ms == 3_600_000).then_some(())).await;
+    until(&super_1, "long rounds", |state| (state.settings.active.interval_ms == 3_600_000).then_some(())).await;
 
     let refused = ask(&super_1, 0, &mirror.service).await.unwrap();
     assert_eq!((&*refused.mode, refused.reason), ("off", HostReason::AddressNotAllowed.code().into()));

@@ -34,9 +34,11 @@ async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
             let policies: Vec<_> = rows.collect();
             let presence: Vec<_> = state.queued().map(|(_, member)| member.hot.presence).collect();
             let ban = &state.slot(Slot::Ban).row;
-            let meta = &state.meta;
-            let rounds = format!("round {:?}, last trusted {:?}, term {:?}", meta.settled, meta.trusted, meta.term);
-            format!("{rounds}\n{policies:?}\n{presence:?}\n{:?}\n{ban:?}", meta.seats)
+            let rounds = format!(
+                "round {:?}, last trusted {:?}, term {:?}",
+                state.rounds.settled, state.rounds.trusted, state.group.term
+            );
+            format!("{rounds}\n{policies:?}\n{presence:?}\n{:?}\n{ban:?}", state.group.seats)
         });
         panic!("the condition was never met: {status}");
     }
@@ -44,7 +46,7 @@ async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
 
 fn all_up(state: &State, count: usize) -> bool {
     let up = state.queued().filter(|(_, member)| member.hot.presence == Presence::Up).count();
-    up == count && state.queue.len() == count
+    up == count && state.members.queue.len() == count
 }
 
 /// The moments of a round's pings follow from a secret, which its report publishes. So no other round or super may use it.
@@ -76,23 +78,23 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
         assert_eq!(view.supers.iter().filter(|link| link.attached).count(), OBSERVERS);
     }
 
-    until(&leader, |state| state.meta.seats.iter().all(|row| row.reported)).await;
-    let seats = leader.read(|state| state.meta.seats.iter().map(|row| row.seat.0).collect::<BTreeSet<_>>());
+    until(&leader, |state| state.group.seats.iter().all(|row| row.reported)).await;
+    let seats = leader.read(|state| state.group.seats.iter().map(|row| row.seat.0).collect::<BTreeSet<_>>());
     assert_eq!(seats, BTreeSet::from([0, 1, 2]), "{SEATS} seats at most");
     assert_pings_are_unpredictable(&cluster).await;
 
     // After the leader has died, another super becomes the leader. It learns of all followers.
     let (dead, old_leader) = cluster.leading().await;
-    let settled = old_leader.read(|state| state.meta.settled);
+    let settled = old_leader.read(|state| state.rounds.settled);
     cluster.kill(dead).await;
     let leader = cluster.leader().await;
-    until(&leader, |state| state.meta.settled.0 >= settled.0 + 3 && all_up(state, 6)).await;
+    until(&leader, |state| state.rounds.settled.0 >= settled.0 + 3 && all_up(state, 6)).await;
     cluster.rounds(8).await;
 
     // The dead super restarts with its disk and reports again.
     cluster.start(dead).await;
     let restarted = cluster.supers[dead].key.id();
-    until(&leader, |state| state.meta.seats.iter().any(|row| row.holder.node == restarted && row.reported)).await;
+    until(&leader, |state| state.group.seats.iter().any(|row| row.holder.node == restarted && row.reported)).await;
     cluster.rounds(3).await;
     assert_no_strikes(cluster.supers()[0], &followers).await;
     let states: Vec<_> =
@@ -119,8 +121,8 @@ async fn a_leader_that_stops_transfers_leadership_even_if_a_super_is_dead() {
     cluster.start(dead).await;
     let (next, group) = cluster.leading().await;
     assert_ne!(next, at);
-    let settled = group.read(|state| state.meta.settled.0);
-    until(&group, |state| state.meta.settled.0 > settled + 1).await;
+    let settled = group.read(|state| state.rounds.settled.0);
+    until(&group, |state| state.rounds.settled.0 > settled + 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -133,7 +135,7 @@ async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
     cluster.transfer_leadership(3).await;
 
     cluster.start(away).await;
-    until(&group(cluster.supers[away].node()), |state| state.meta.seats.len() == 4).await;
+    until(&group(cluster.supers[away].node()), |state| state.group.seats.len() == 4).await;
     // The leader is the last, and stops although no super can take over.
     end(cluster.supers.into_iter().filter_map(|supernode| supernode.node).collect()).await;
 }

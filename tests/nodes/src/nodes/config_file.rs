@@ -32,7 +32,7 @@ async fn run(size: usize, seed: u64) {
     let mut files = vec![source(SLOT, 1)];
     let mut reached = vec![0; size];
     for at in 0..size {
-        until(cluster.supers()[at], "all seats", |state| (state.meta.seats.len() == size).then_some(())).await;
+        until(cluster.supers()[at], "all seats", |state| (state.group.seats.len() == size).then_some(())).await;
         load(&mut cluster, at, &files[0], Trigger::Reload).await;
     }
 

@@ -12,7 +12,7 @@ async fn a_replaced_key_is_disconnected_and_the_new_key_earns_as_the_same_member
     let super_1 = lab.start().await;
     let mut followers = lab.followers(2, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
-    until(&super_1, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+    until(&super_1, "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(())).await;
 
     let group = group(&super_1);
     let [old, new, owner] = [0, 2, 9].map(follower_key);

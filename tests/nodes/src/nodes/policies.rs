@@ -10,7 +10,7 @@ use super::*;
 async fn stage(node: &Node) -> Digest {
     let upload = group(node).read(|state| {
         let (_, row) = state.active(Slot::Reward).unwrap();
-        PolicyUpload::new(Slot::Reward, &state.components[&row.component], row.description.clone())
+        PolicyUpload::new(Slot::Reward, &state.policies.components[&row.component], row.description.clone())
     });
     let upload = PolicyUpload { config: r#"{"points_per_round":25}"#.into(), ..upload };
     propose(&group(node), upload.stage(group(node).now_ms())).await.unwrap();
@@ -21,7 +21,7 @@ async fn stage(node: &Node) -> Digest {
 }
 
 async fn activate(node: &Node, policy: Digest, in_rounds: u64) -> u64 {
-    let round = group(node).read(|state| state.meta.settled.plus(in_rounds));
+    let round = group(node).read(|state| state.rounds.settled.plus(in_rounds));
     operate(node, Operation::Activate { slot: Slot::Reward, policy, round: Some(round) }).await;
     round.0
 }

@@ -50,7 +50,7 @@ async fn a_record_is_signed_by_a_quorum_and_stored_by_every_node() {
     assert_eq!(found.proof.verdict, Verdict::Signed);
 
     let leader = cluster.leader().await;
-    let (signed, pending) = leader.read(|state| (state.meta.records.signed, state.record_index.pending.len()));
+    let (signed, pending) = leader.read(|state| (state.records.counters.signed, state.records.index.pending.len()));
     assert_eq!((signed, pending), (3, 0));
     stop_all(cluster, validators, followers).await;
 }
@@ -97,7 +97,7 @@ async fn a_batch_is_sealed_although_its_collector_withholds_the_certificate_or_i
     }
 
     let leader = cluster.leader().await;
-    let (set, refused) = leader.read(|state| (state.validators.set.len(), state.meta.records.refused));
+    let (set, refused) = leader.read(|state| (state.records.validators.set.len(), state.records.counters.refused));
     assert_eq!((set, refused), (4, 0), "no validator was reported");
     stop_all(cluster, validators, vec![follower]).await;
 }
@@ -129,7 +129,11 @@ async fn records_on_which_validators_disagree_are_refused_and_hold_up_no_other()
         assert_eq!(wait_until_stored(&follower, deep).await.proof.verdict, Verdict::Refused("policy_fault".into()));
         assert_eq!(wait_until_stored(&follower, flat).await.proof.verdict, Verdict::Signed);
     }
-    assert_eq!(cluster.leader().await.read(|state| state.validators.set.len()), 4, "no validator has equivocated");
+    assert_eq!(
+        cluster.leader().await.read(|state| state.records.validators.set.len()),
+        4,
+        "no validator has equivocated"
+    );
     stop_all(cluster, validators, vec![follower]).await;
 }
 
@@ -147,14 +151,15 @@ async fn a_collector_that_signs_conflicting_roots_is_removed() {
     // A collector stops at a quorum, so it sees the second signature only if that is not the last to arrive.
     let reported = timeout(HANG, async {
         let mut number = 0;
-        while leader.read(|state| state.validators.get(&liar).is_some()) {
+        while leader.read(|state| state.records.validators.get(&liar).is_some()) {
             wait_until_stored(&follower, submit(&follower, &format!("{number}")).await.0).await;
             number += 1;
         }
     });
     reported.await.expect("the equivocation was not reported");
 
-    let left: Vec<NodeId> = leader.read(|state| state.validators.set.iter().map(|validator| validator.node).collect());
+    let left: Vec<NodeId> =
+        leader.read(|state| state.records.validators.set.iter().map(|validator| validator.node).collect());
     assert_eq!(left.len(), 3, "only one validator was removed: {left:?}");
     wait_until_stored(&follower, submit(&follower, "after").await.0).await;
     stop_all(cluster, validators, vec![follower]).await;

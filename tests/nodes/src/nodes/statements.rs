@@ -23,7 +23,7 @@ use crate::kit::records::{submit, wait_until_stored};
 pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
     let cluster = TestCluster::of(supers, 500).await;
     let followers = cluster.followers(1).await;
-    until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+    until(cluster.supers()[0], "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(())).await;
     let change = SettingChange { key: "statements.rounds".into(), value: "1".into() };
     operate(&cluster, Operation::ChangeSettings(vec![change])).await;
     all_earn(cluster.supers()[0], &followers, 0).await;
@@ -55,8 +55,8 @@ async fn start_validator_with(
 
 /// Waits for the statement of a round that is not settled yet.
 pub(super) async fn next_statement(node: &Node) -> RoundId {
-    let settled = group(node).read(|state| state.meta.settled);
-    until(node, "a statement", |state| Some(state.meta.statement?.round).filter(|round| *round > settled)).await
+    let settled = group(node).read(|state| state.rounds.settled);
+    until(node, "a statement", |state| Some(state.ledger.statement?.round).filter(|round| *round > settled)).await
 }
 
 pub(super) fn backup(node: &Node) -> Vec<u8> {
@@ -98,8 +98,9 @@ async fn lie(leader: &Node) -> RoundId {
     loop {
         let now_ms = group.now_ms();
         let inputs = group.read(|state| {
-            let open = OpenRound { round: state.meta.settled.next(), term: state.meta.term, base: state.meta.settled };
-            DecisionInputs::gather(state, merge::merge(state, &open, &state.queue, &[]), Vec::new(), now_ms)
+            let open =
+                OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
+            DecisionInputs::gather(state, merge::merge(state, &open, &state.members.queue, &[]), Vec::new(), now_ms)
         });
 
         let policies = &context.part::<SuperPart>().unwrap().policies;
@@ -180,7 +181,7 @@ async fn statements_continue_with_a_new_leader_and_a_late_validator() {
     cluster.kill(leads).await;
     let survivor = cluster.supers()[0];
     // A survivor that lags may still have to apply a statement that only the first validator has signed.
-    until(survivor, "the second validator", |state| (state.validators.set.len() == 2).then_some(())).await;
+    until(survivor, "the second validator", |state| (state.records.validators.set.len() == 2).then_some(())).await;
     next_statement(survivor).await;
 
     let holding = http::get(survivor, &format!("/v1/statements/{}", nodes[0].context().node)).await;
@@ -330,7 +331,7 @@ async fn statements_and_audits_cover_a_payout() {
     let leader = cluster.supers()[0];
     let key = follower_key(0);
     nodes.push(start_validator(&cluster, 1, 0).await);
-    until(leader, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+    until(leader, "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(())).await;
 
     let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
     propose(&group(leader), request).await.unwrap();

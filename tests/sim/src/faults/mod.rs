@@ -314,7 +314,7 @@ impl World {
         let state = &self.supers[usize::from(leader)].process_ref().expect("it leads").state;
         let (upload, row) = (policies::upload(component), &state.slot(Slot::Check).row);
         let is_active = row.active == Some(upload.digest()) && row.scheduled.is_none();
-        self.propose_all(upload.installation(&seats(state), state.meta.stamp_ms));
+        self.propose_all(upload.installation(&seats(state), state.clock.stamp_ms));
         is_active
     }
 
@@ -330,14 +330,14 @@ impl World {
         let upload = policies::upload(format!("{name} {version}").as_bytes());
         let state = &self.supers[usize::from(leader)].process_ref().expect("it leads").state;
         let commands = if self.random.below(4) == 0 {
-            vec![testing::operate(Operation::Rollback(upload.slot), "", state.meta.stamp_ms)]
+            vec![testing::operate(Operation::Rollback(upload.slot), "", state.clock.stamp_ms)]
         } else {
-            upload.installation(&seats(state), state.meta.stamp_ms)
+            upload.installation(&seats(state), state.clock.stamp_ms)
         };
         self.propose_all(commands);
     }
 }
 
 fn seats(state: &State) -> Vec<u8> {
-    state.meta.seats.iter().map(|row| row.seat.0).collect()
+    state.group.seats.iter().map(|row| row.seat.0).collect()
 }

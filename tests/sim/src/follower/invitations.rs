@@ -44,7 +44,7 @@ impl World {
     }
 
     fn store_token(&self, at: usize, secret: &[u8]) {
-        let (cluster, folder) = (self.oracle.state.meta.cluster.clone(), &self.followers[at].config.data_dir);
+        let (cluster, folder) = (self.oracle.state.group.cluster.clone(), &self.followers[at].config.data_dir);
         // The follower dials the supers of its config, but a valid token names one too.
         let first = config::parse_address(&format!("{}@{}", self.supers[0].node, address(0))).expect("a valid address");
         let token =

@@ -42,7 +42,7 @@ fn successor(key: &NodeKey) -> NodeKey {
 impl World {
     /// Signs a request about a member with its next sequence, and reads it as a super does.
     pub(crate) fn sign(&mut self, at: usize, payload_type: &str, signers: &[NodeKey], mut fields: Value) -> Command {
-        let (cluster, expires_ms) = (self.oracle.state.meta.cluster.clone(), self.true_ms() + EXPIRY_MS);
+        let (cluster, expires_ms) = (self.oracle.state.group.cluster.clone(), self.true_ms() + EXPIRY_MS);
         let sequence = match at.checked_sub(self.followers.len()) {
             Some(nth) => &mut self.rows[nth].sequence,
             None => &mut self.followers[at].owner.sequence,
@@ -128,7 +128,7 @@ impl World {
         if let (Some(former), Some(member)) =
             (follower.keys.former.clone(), self.oracle.state.members.get(&follower.node))
         {
-            commands.push(Command::Join(member.join(former.id(), self.oracle.state.meta.stamp_ms)));
+            commands.push(Command::Join(member.join(former.id(), self.oracle.state.clock.stamp_ms)));
             commands.push(self.sign(at, CLAIM_TYPE, &[former], json!({ "amount": "all", "to": THIEF.to_string() })));
         }
         self.propose_all(commands);

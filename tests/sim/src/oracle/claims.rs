@@ -39,7 +39,7 @@ impl Oracle {
     pub(super) fn check_claim(&mut self, claim: &Claim, reply: &Result<Reply, Rejection>) {
         let key = (claim.node, claim.sequence);
         let earned = self.state.members.get(&claim.node).map_or(0, |member| member.hot.earned.0);
-        let balance = self.state.wallets.get(&claim.to).map_or(0, |wallet| wallet.balance.0);
+        let balance = self.state.ledger.wallets.get(&claim.to).map_or(0, |wallet| wallet.balance.0);
         let last_earned = self.ledger.earned.entry(claim.node).or_default();
         let last_balance = self.ledger.wallets.entry(claim.to).or_default();
         let (debited, credited) = (*last_earned - earned, balance - *last_balance);

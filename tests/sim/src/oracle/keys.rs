@@ -22,7 +22,7 @@ impl World {
             oracle.former_keys.push(old);
             let since = oracle.queued.remove(&old);
             oracle.queued.extend(since.map(|since| (new, since)));
-            oracle.awaited.insert(at, oracle.state.meta.settled);
+            oracle.awaited.insert(at, oracle.state.rounds.settled);
             oracle.ledger.replace_key(old, new);
             oracle.payouts.replace_key(old, new);
             self.count("keys replaced");
@@ -46,7 +46,8 @@ impl World {
             self.oracle.report_violation(format!("an honest {} counts as forged", command.kind()));
         }
         let state = &self.oracle.state;
-        let is_member = |key: &&NodeId| state.members.contains_key(key) || state.queue.binary_search(key).is_ok();
+        let is_member =
+            |key: &&NodeId| state.members.contains_key(key) || state.members.queue.binary_search(key).is_ok();
         if let Some(key) = self.oracle.former_keys.iter().find(is_member) {
             self.oracle.report_violation(format!("the former key {} is a member", key.short()));
         }

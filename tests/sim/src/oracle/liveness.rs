@@ -19,13 +19,13 @@ impl World {
             return self.oracle.report_violation("after the faults, there is no leader".into());
         };
         let voters = self.voters_of(leader);
-        let settled = self.oracle.state.meta.settled;
+        let settled = self.oracle.state.rounds.settled;
         for id in voters {
             let sup = &self.supers[usize::from(id)];
             match &sup.process_state {
-                ProcessState::Up(process) if settled.since(process.state.meta.settled) <= 1 => {}
+                ProcessState::Up(process) if settled.since(process.state.rounds.settled) <= 1 => {}
                 ProcessState::Up(process) => {
-                    let at = process.state.meta.settled;
+                    let at = process.state.rounds.settled;
                     return self
                         .oracle
                         .report_violation(format!("after the faults, super {id} is at round {at} of {settled}"));

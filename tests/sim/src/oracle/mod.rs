@@ -162,7 +162,7 @@ impl Oracle {
 impl World {
     /// The supers in the newest directory.
     pub(crate) fn roster(&self) -> Arc<[Id]> {
-        self.oracle.state.meta.seats.iter().filter_map(|row| self.by_key.get(&row.holder.node).copied()).collect()
+        self.oracle.state.group.seats.iter().filter_map(|row| self.by_key.get(&row.holder.node).copied()).collect()
     }
 
     /// Checks the invariants that hold after every event.

@@ -116,7 +116,7 @@ impl World {
         for id in self.leader().map(|leader| self.voters_of(leader)).unwrap_or_default() {
             let Some(process) = self.supers[usize::from(id)].process_ref() else { continue };
             let Some(replica) = process.raft.real() else { continue };
-            for payout in process.state.payouts.values() {
+            for payout in process.state.ledger.payouts.values() {
                 let expected = self.oracle.payouts.closed.get(&payout.name).map(|(_, rows)| &rows[..]);
                 if replica.payout_rows(payout.number).ok().as_deref() != expected {
                     self.oracle.report_violation(format!("super {id} has wrong rows of the payout {}", payout.name));

@@ -243,7 +243,7 @@ impl World {
     /// join from another address.
     pub(super) fn check_endpoints(&mut self) {
         let oracle = &self.oracle;
-        let settled = oracle.state.meta.settled;
+        let settled = oracle.state.rounds.settled;
         let wrong = oracle.state.pool().into_iter().find_map(|entry| {
             let at = oracle.members[entry.node];
             let passed = oracle.pool.passed.get(&(at, entry.endpoint.host.clone()));
@@ -291,8 +291,8 @@ impl World {
 
     /// Whether a follower's maintenance may keep it out of the pool, by the true time or by the cluster's.
     pub(super) fn is_near_maintenance(&self, at: usize) -> bool {
-        let (meta, margin_ms) = (&self.oracle.state.meta, 3 * self.interval_us / MS);
-        let (true_ms, cluster_ms) = (self.true_ms(), meta.settled_ms);
+        let (state, margin_ms) = (&self.oracle.state, 3 * self.interval_us / MS);
+        let (true_ms, cluster_ms) = (self.true_ms(), state.rounds.settled_ms);
         self.followers.get(at).and_then(|follower| follower.window).is_some_and(|window| {
             window.start_ms < true_ms.max(cluster_ms) + margin_ms && true_ms.min(cluster_ms) < window.end_ms + margin_ms
         })

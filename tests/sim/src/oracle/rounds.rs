@@ -40,7 +40,7 @@ impl World {
         if let Some(at) = skipped {
             oracle.report_violation(format!("entry {index} was applied and entry {at} was not"));
         }
-        let (settled, queue) = (oracle.state.meta.settled, oracle.state.queue.clone());
+        let (settled, queue) = (oracle.state.rounds.settled, oracle.state.members.queue.clone());
         let row = |(node, member): (&NodeId, &Member)| {
             (
                 member.profile.number,
@@ -51,7 +51,7 @@ impl World {
         let mut before: MembersBefore = oracle.state.members.iter().filter(|_| settles).map(row).collect();
         let mut guard_results = None;
         if let Command::Settle(settle) = command
-            && settle.report.is_well_formed(oracle.state.queue.len())
+            && settle.report.is_well_formed(oracle.state.members.queue.len())
         {
             // The guard's result follows from the state that the leader had, as in an audit.
             let earlier = oracle.earlier_states.range(settle.state_index.0 + 1..).next();
@@ -113,12 +113,13 @@ impl World {
     }
 
     fn check_seats(&mut self) {
-        let meta = &self.oracle.state.meta;
-        let mut seats: Vec<u8> = meta.seats.iter().chain(&meta.removed_seats).map(|row| row.seat.0).collect();
+        let state = &self.oracle.state;
+        let mut seats: Vec<u8> =
+            state.group.seats.iter().chain(&state.group.removed_seats).map(|row| row.seat.0).collect();
         let all = seats.len();
         seats.sort_unstable();
         seats.dedup();
-        if seats.len() != all || meta.seats.is_empty() {
+        if seats.len() != all || state.group.seats.is_empty() {
             self.oracle.report_violation("two supers have the same seat, or no super has a seat".into());
         }
     }
@@ -140,8 +141,9 @@ impl World {
             ));
         };
         self.log_event(|world| {
-            let meta = &world.oracle.state.meta;
-            let seats: Vec<String> = meta
+            let state = &world.oracle.state;
+            let seats: Vec<String> = state
+                .group
                 .seats
                 .iter()
                 .map(|row| format!("{}{}<{}", row.seat, if row.reported { "" } else { "-" }, row.grace_until))
@@ -187,7 +189,7 @@ impl World {
             };
             self.check_member(&row, record, (opened_us, is_undisturbed));
         }
-        let queue = self.oracle.state.queue.clone();
+        let queue = self.oracle.state.members.queue.clone();
         self.oracle.queued.retain(|node, _| queue.binary_search(node).is_ok());
         for node in queue.iter() {
             self.oracle.queued.entry(*node).or_insert(settle.round);

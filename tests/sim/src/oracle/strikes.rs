@@ -113,7 +113,7 @@ impl World {
         let services = &self.services;
         let route_faults: usize = services.routes.values().map(Vec::len).sum();
         let blind_supers = (0..self.supers.len() as Id).filter(|id| services.is_blind(*id)).count();
-        let (members, queue) = (0..self.member_count(), &self.oracle.state.queue);
+        let (members, queue) = (0..self.member_count(), &self.oracle.state.members.queue);
         let broken = members.filter(|at| services.fault_of(*at).is_some() && !self.is_dead_row(*at)).count();
         let queued = queue.iter().filter(|node| !self.is_dead_row(self.oracle.members[*node])).count();
         self.oracle.active_faults as usize == route_faults

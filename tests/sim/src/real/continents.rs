@@ -200,7 +200,7 @@ impl Cluster {
         if !old.read(State::lineage).is_replaced_by(&lineage) {
             return Err(format!("super {id} does not count as replaced"));
         }
-        old.exclude_as_replaced(restored.read(|state| state.meta.seats[0].holder.node), lineage.cluster.clone());
+        old.exclude_as_replaced(restored.read(|state| state.group.seats[0].holder.node), lineage.cluster.clone());
         if write(&old).await {
             return Err(format!("super {id} has decided after it was replaced"));
         }
@@ -210,7 +210,7 @@ impl Cluster {
         until("a new learner", async || restored.add(key, address(id)).await.ok()).await?;
         until("a new voter", async || restored.promote(key).await.ok()).await?;
         self.count("old supers that have rejoined", 1);
-        let has_state = group.read(|state| state.meta.cluster == lineage.cluster);
+        let has_state = group.read(|state| state.group.cluster == lineage.cluster);
         has_state.then_some(()).ok_or_else(|| format!("super {id} votes with another incarnation"))
     }
 }

@@ -133,7 +133,7 @@ impl World {
         let is_local = self.options.bug == PlantedBug::LocalRead;
         tokio::spawn(async move {
             if is_local || group.linearizable().await.is_ok() {
-                let read_round = group.read(|state| state.meta.settled);
+                let read_round = group.read(|state| state.rounds.settled);
                 let _ = notify_tx.send(Notification::Read { id, read_round, acknowledged });
             }
         });

@@ -147,7 +147,7 @@ impl RealRaft {
             let store = Store::open(&Disk::lossy(&machine.state), HISTORY_BYTES).expect("a new store");
             store.commit_log(&entries, &writes, &mark).expect("the first commit");
             let (log, _) = LogFile::open(&Disk::lossy(&machine.log)).expect("a new log");
-            let identity = Identity { cluster: state.meta.cluster.clone(), replica, key: machine.key };
+            let identity = Identity { cluster: state.group.cluster.clone(), replica, key: machine.key };
             log.bind(&identity, Some(Vote { term: TERM, replica: 0, committed: true })).expect("a new log");
             log.write(&[LogChange::Purge(last)], Some(last), Some(last)).expect("a new log");
         }
@@ -264,9 +264,9 @@ async fn report_leadership(
 fn settle_again(disk: &Disk) -> Result<(), StoreError> {
     let store = Store::open(disk, HISTORY_BYTES)?;
     let mut state = store.load()?;
-    let Some(settle) = store.settlement(state.meta.settled)? else { return Ok(()) };
-    let at = state.meta.applied;
-    state.meta.settled = kernel::RoundId(settle.round.0 - 1);
+    let Some(settle) = store.settlement(state.rounds.settled)? else { return Ok(()) };
+    let at = state.group.applied;
+    state.rounds.for_test().settled = kernel::RoundId(settle.round.0 - 1);
     let outcome = state.apply(at, &Command::Settle(Box::new(settle)));
     if outcome.reply.is_ok() {
         let writes: Vec<RowWrite> = outcome

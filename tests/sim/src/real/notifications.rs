@@ -240,7 +240,7 @@ impl World {
         {
             let real = self.real.as_mut().expect("this simulation runs real Raft replicas");
             real.acknowledged = real.acknowledged.max(round);
-            if self.oracle.state.meta.settled < round {
+            if self.oracle.state.rounds.settled < round {
                 self.oracle.report_violation(format!("round {round} was acknowledged but is not settled"));
             }
         }

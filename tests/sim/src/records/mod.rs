@@ -111,7 +111,7 @@ impl Cluster {
 
     /// Returns whether the kernel accepts the command.
     fn commit(&mut self, command: &Command) -> bool {
-        self.state.apply(LogIndex(self.state.meta.applied.0 + 1), command).reply.is_ok()
+        self.state.apply(LogIndex(self.state.group.applied.0 + 1), command).reply.is_ok()
     }
 
     fn step(&mut self) {
@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     fn order_record(&mut self) {
-        let (author, batch) = (NodeKey::from_seed(&[100; 32]), self.state.meta.records.batch + 1);
+        let (author, batch) = (NodeKey::from_seed(&[100; 32]), self.state.records.counters.batch + 1);
         let payload = format!("{{}}\n{batch}").into_bytes();
         let signature = author.sign(RECORD_TYPE, &payload);
         let now_ms = START_MS + self.now_us() / MS;

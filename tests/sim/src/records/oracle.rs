@@ -42,11 +42,11 @@ impl Cluster {
     pub(super) fn check_progress(&mut self) {
         let mut last_seal_us = self.now_us();
         while self.result.violation.is_none()
-            && let Some(oldest) = self.state.record_index.pending.first().copied()
+            && let Some(oldest) = self.state.records.index.pending.first().copied()
         {
-            let sealed = self.state.meta.records.sealed;
+            let sealed = self.state.records.counters.sealed;
             self.step();
-            if self.state.meta.records.sealed > sealed {
+            if self.state.records.counters.sealed > sealed {
                 last_seal_us = self.now_us();
             } else if self.now_us() - last_seal_us > PATIENCE_US {
                 self.fail(format!("batch {oldest} is not sealed, although a quorum is connected"));

@@ -78,7 +78,7 @@ impl Cluster {
             return self.note("hellos that a stale super refused", validator as u64);
         }
         let state = stale.unwrap_or(&self.state);
-        let row = state.validators.get(&node).unwrap();
+        let row = state.records.validators.get(&node).unwrap();
         let lost = state.lost_attempts(row, reported.as_ref());
         if !row.has_connected && !self.propose(at, &Command::ValidatorConnected(ValidatorConnected { validator: node }))
         {
@@ -108,7 +108,9 @@ impl Cluster {
             match step {
                 CollectorStep::Assign { batch, validator } => {
                     let (_, stream) = streams.iter_mut().find(|(other, _)| key(**other) == validator).unwrap();
-                    stream.in_flight.push(Message::BecomeCollector { batch, attempt: state.batches[&batch].attempt });
+                    stream
+                        .in_flight
+                        .push(Message::BecomeCollector { batch, attempt: state.records.batches[&batch].attempt });
                 }
                 CollectorStep::Renew(renewal) => renewals.push(renewal),
                 CollectorStep::Stuck { .. } => {}
@@ -127,7 +129,7 @@ impl Cluster {
             match message {
                 Message::Batch(batch) => self.judge(validator, *batch),
                 Message::BecomeCollector { batch, attempt } => {
-                    if self.state.record_index.pending.contains(&batch)
+                    if self.state.records.index.pending.contains(&batch)
                         && let Some(seal) = self.gather(validator, batch, attempt)
                         && self.propose(at, &Command::Seal(Box::new(seal)))
                     {

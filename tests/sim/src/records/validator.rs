@@ -69,7 +69,7 @@ impl Cluster {
     pub(super) fn lose_disk(&mut self, validator: usize) {
         self.kill(validator);
         self.validators[validator].disk = Disk::memory();
-        let is_idle = self.state.record_index.pending.is_empty();
+        let is_idle = self.state.records.index.pending.is_empty();
         self.note(if is_idle { "disks lost" } else { "disks lost while records wait" }, validator as u64);
     }
 

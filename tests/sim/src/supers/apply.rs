@@ -79,7 +79,7 @@ impl World {
         self.log_event(|_| format!("super {id} installs a snapshot"));
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         process.state = state;
-        let settled = process.state.meta.settled;
+        let settled = process.state.rounds.settled;
         self.update_roster(id);
         self.observe(id, |observer, machine| {
             observer.handle_applied(machine);
@@ -98,7 +98,7 @@ impl World {
         if self.options.bug == PlantedBug::SettledTwice && is_model && id == 1 && outcome.reply.is_ok() {
             settle_again(&mut process.state, index, command);
         }
-        process.clock.observe(StateTime::of(&process.state.meta), now_us);
+        process.clock.observe(StateTime::of(&process.state), now_us);
         self.observe(id, |observer, machine| observer.handle_applied(machine));
 
         let process = self.process_of(id);
@@ -206,8 +206,8 @@ impl World {
         process.proposed_group = config_index.max(1);
         let supers: Vec<_> = config.voters.iter().map(|id| self.supers[usize::from(*id)].holder()).collect();
         let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
-        let is_known = supers.len() == state.meta.seats.len()
-            && supers.iter().all(|new| state.meta.seats.iter().any(|row| row.holder.node == new.node));
+        let is_known = supers.len() == state.group.seats.len()
+            && supers.iter().all(|new| state.group.seats.iter().any(|row| row.holder.node == new.node));
         if !is_known {
             self.propose(id, Payload::Command(testing::update_supers(config_index, supers, now_ms)));
         }
@@ -215,7 +215,7 @@ impl World {
 
     pub(super) fn update_roster(&mut self, id: Id) {
         let process = self.supers[usize::from(id)].process_ref().expect("it runs");
-        let seats = process.state.meta.seats.iter();
+        let seats = process.state.group.seats.iter();
         let roster: Arc<[Id]> = seats.filter_map(|row| self.by_key.get(&row.holder.node).copied()).collect();
         self.supers[usize::from(id)].process_mut().expect("it runs").roster = roster;
     }
@@ -246,7 +246,7 @@ fn settle_again(state: &mut kernel::State, index: u64, command: &Command) {
     if let Command::Settle(settle) = command
         && settle.round.0 % 50 == 7
     {
-        state.meta.settled = RoundId(settle.round.0 - 1);
+        state.rounds.for_test().settled = RoundId(settle.round.0 - 1);
         let _ = state.apply(LogIndex(index), command);
     }
 }

@@ -33,7 +33,7 @@ impl Process {
     /// A simulated super has one core.
     pub(super) fn load(&self) -> SuperLoad {
         SuperLoad {
-            interval_ms: self.state.meta.settings.interval_ms,
+            interval_ms: self.state.settings.active.interval_ms,
             followers: self.attached.len(),
             joins: self.pending_requests.values().filter_map(PendingRequest::hello).count(),
             max_followers: self.max_followers,
@@ -122,7 +122,7 @@ impl World {
         let process = self.supers[usize::from(id)].process_ref().expect("it runs");
         let (load, state) = (process.load(), &process.state);
         members::Hello {
-            join: hello.join(self.followers[*from].node, self.source(*from, id), state.meta.stamp_ms),
+            join: hello.join(self.followers[*from].node, self.source(*from, id), state.clock.stamp_ms),
             cluster: hello.cluster.clone(),
             source_port: hello.port,
             port_taken: false,

@@ -157,7 +157,7 @@ impl Super {
 
 impl Process {
     fn seat(&self, node: NodeId) -> Option<&SeatRow> {
-        self.state.meta.seats.iter().find(|row| row.holder.node == node)
+        self.state.group.seats.iter().find(|row| row.holder.node == node)
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -165,7 +165,7 @@ impl Process {
     }
 
     fn timeout_us(&self) -> Micros {
-        self.state.meta.settings.timeout_ms() * MS
+        self.state.settings.active.timeout_ms() * MS
     }
 }
 
@@ -302,7 +302,7 @@ impl World {
         let now_us = self.now_us;
         let sup = &mut self.supers[usize::from(id)];
         let ProcessState::Up(process) = &mut sup.process_state else { return };
-        let settled = process.state.meta.settled;
+        let settled = process.state.rounds.settled;
         let lead = process.lead.as_ref().and_then(|lead| lead.next_due_us(settled));
         let others_us = process.raft.due_us().min(process.observer().due_us(1));
         let checks = process.observer().checks().map(|checks| checks.due_us());
@@ -325,7 +325,7 @@ impl World {
         if let Some(now_ms) = process.raft.real().and_then(real::Replica::now_ms) {
             return now_ms;
         }
-        process.clock.observe(StateTime::of(&process.state.meta), now_us);
+        process.clock.observe(StateTime::of(&process.state), now_us);
         process.clock.stamp(wall_ms, now_us).now_ms
     }
 
@@ -338,11 +338,11 @@ impl World {
             let running = (0..).zip(&self.supers).find(|(_, sup)| sup.node == node && sup.process_ref().is_some());
             running.map_or(Reading::Missing, |(other, _)| Reading::Clock(self.wall_ms(other)))
         };
-        let voters = process.state.meta.seats.iter().map(|row| row.holder.node);
+        let voters = process.state.group.seats.iter().map(|row| row.holder.node);
         let others: Vec<Reading> = voters.filter(|node| *node != own.node).map(read).collect();
         let Some(process) = self.supers[usize::from(id)].process_mut() else { return };
         if process.raft.model().is_some()
-            && let Some(adjust) = process.clock.compare(&process.state.meta, wall_ms, &others, now_us)
+            && let Some(adjust) = process.clock.compare(&process.state, wall_ms, &others, now_us)
         {
             self.propose(id, Payload::Command(kernel::Command::AdjustTime(adjust)));
         }

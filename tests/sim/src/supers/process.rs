@@ -101,7 +101,7 @@ impl World {
             }
             DiskContents::OnDisks => {
                 let run_number = self.supers[usize::from(id)].run_number + 1;
-                let cluster = self.oracle.state.meta.cluster.clone();
+                let cluster = self.oracle.state.group.cluster.clone();
                 let real = self.real.as_mut().expect("it is real");
                 let started = match real.start(id, run_number, bug, cluster) {
                     Ok(started) => started,

@@ -246,7 +246,7 @@ impl World {
         }
         let process = sup.process_ref().expect("it runs");
         let is_ours = process.leads() && process.lead.as_ref().is_some_and(|lead| lead.term() == gathered.open.term);
-        if !is_ours || process.state.meta.settled.next() != gathered.open.round {
+        if !is_ours || process.state.rounds.settled.next() != gathered.open.round {
             return;
         }
         self.compare_states(id, &gathered.signed);
@@ -258,7 +258,7 @@ impl World {
         let deciding = DecisionInputs::gather(state, report, gathered.signed, now_ms);
         let active_policy = |slot: Slot| {
             let row = deciding.policy(slot).and_then(|digest| state.policies.get(&digest))?;
-            Some(policies::load(state.components.get(&row.component)?))
+            Some(policies::load(state.policies.components.get(&row.component)?))
         };
         let (ban, reward) = (active_policy(Slot::Ban), active_policy(Slot::Reward));
         let (settle, _) = deciding.run(ban.as_deref(), reward.as_deref(), "native");

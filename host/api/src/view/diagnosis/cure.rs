@@ -114,7 +114,7 @@ pub(super) fn test_of(member: &Member, cluster: &State) -> Option<Action> {
 
     let check = cluster.running_check()?;
     let url = member.profile.endpoint()?.to_string();
-    Some(check_action(&url, &check.description.name, &check.config, cluster.meta.settings.check_timeout_ms()))
+    Some(check_action(&url, &check.description.name, &check.config, cluster.settings.active.check_timeout_ms()))
 }
 
 /// Checks a service as the supers do. With another config or time limit, the command could pass where the supers see a

@@ -16,7 +16,7 @@ impl Cause {
         }
 
         let cause = Self::new(CauseKind::RunsAgain, None);
-        let text = match member.imposed_ban(state.meta.settled).filter(|ban| !ban.is_over) {
+        let text = match member.imposed_ban(state.rounds.settled).filter(|ban| !ban.is_over) {
             Some(ban) => format!("{}, and is banned until {}", cause.text, format_utc(state.round_end_ms(ban.until))),
             None => format!("{}, and is about to return from its ban", cause.text),
         };
@@ -60,7 +60,7 @@ impl Subject<'_> {
         }
 
         // It answered until its ban, and should have connected again by now.
-        if member.lacks_service() && member.is_missing_despite_ban(&cluster.meta) {
+        if member.lacks_service() && member.is_missing_despite_ban(cluster) {
             return Some(CauseKind::NoConnection.into());
         }
         if let Some(recorded) = evidence.grounds.and_then(Fault::of_ban) {

@@ -115,8 +115,8 @@ impl Subject<'_> {
             NodeState::Up | NodeState::Suspended => returned_ms,
             // A window takes a node out of the pool even if it serves.
             NodeState::NoTraffic => {
-                let now_ms = cluster.meta.settled_ms;
-                let start_ms = member.next_window(&cluster.meta, now_ms).map(|(window, _)| window.start_ms);
+                let now_ms = cluster.rounds.settled_ms;
+                let start_ms = member.next_window(cluster, now_ms).map(|(window, _)| window.start_ms);
                 returned_ms.max(start_ms.filter(|start_ms| *start_ms <= now_ms))
             }
             NodeState::Down

@@ -187,7 +187,7 @@ impl Backtest {
             ));
         }
 
-        let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
+        let source = Source::History { cluster: state.group.cluster.to_string(), first_round: history.first_round() };
         Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
     }
 

@@ -75,7 +75,7 @@ impl Cluster {
         let owner = &self.owner.key;
         let (cluster, owner_now, has_address, has_points) = self.read(|state| {
             let member = state.members.get(&node)?;
-            let cluster = state.meta.cluster.to_string();
+            let cluster = state.group.cluster.to_string();
             Some((cluster, member.owner_key(), member.payout_address().is_some(), member.hot.earned.0 > 0))
         })??;
 

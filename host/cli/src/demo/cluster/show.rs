@@ -17,7 +17,7 @@ use crate::text::pluralize;
 impl Cluster {
     /// Describes the cluster in one line.
     pub fn greeting(&self) -> String {
-        let id = self.read(|state| state.meta.cluster.to_string()).unwrap_or_default();
+        let id = self.read(|state| state.group.cluster.to_string()).unwrap_or_default();
         let flaky = self.flaky();
         let flaky = if flaky.is_empty() { "none of them flaky".into() } else { format!("flaky: {}", flaky.join(", ")) };
         let supers = pluralize(&self.supers.len(), "super", "supers");
@@ -74,8 +74,8 @@ impl Cluster {
 
     fn overview(&self) -> String {
         let state = self.read(|state| {
-            let suspect = if state.meta.suspect_rounds > 0 { ", suspect: no strikes" } else { "" };
-            (state.meta.settled, state.meta.treasury.0, suspect)
+            let suspect = if state.rounds.suspect_rounds > 0 { ", suspect: no strikes" } else { "" };
+            (state.rounds.settled, state.ledger.treasury.0, suspect)
         });
         let up = self.followers.iter().filter(|member| member.node.is_some()).count();
         let followers = pluralize(&self.followers.len(), "follower", "followers");
@@ -113,9 +113,9 @@ impl Cluster {
 
         let up = self.validators.iter().filter(|member| member.node.is_some()).count();
         self.read(|state| {
-            let counters = &state.meta.records;
+            let counters = &state.records.counters;
             let quorum = state.quorum();
-            let waiting = state.record_index.pending.len();
+            let waiting = state.records.index.pending.len();
             let refused = if counters.refused > 0 { format!(", {} refused", counters.refused) } else { String::new() };
             let batches = pluralize(&waiting, "batch", "batches");
             let waiting = if waiting > 0 { format!(", {batches} waiting") } else { String::new() };
@@ -183,7 +183,7 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
         None => "not a member",
     };
 
-    let settled = part.group.read(|state| state.meta.settled);
+    let settled = part.group.read(|state| state.rounds.settled);
     let lag = row.and_then(|row| row.lag).map_or_else(String::new, |lag| format!("   lag {lag}"));
     let unreachable = if row.is_some_and(|row| row.reachable == Some(false)) { "   unreachable" } else { "" };
     format!("{name:<12} {role:<8} round {settled}   {} attached{lag}{unreachable}", part.streams.count())

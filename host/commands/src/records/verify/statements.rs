@@ -109,18 +109,22 @@ mod tests {
     fn signed_by(signers: &[u8]) -> (String, Directory) {
         let key = |number: u8| NodeKey::from_seed(&[number; 32]);
         let mut state = State::default();
-        state.meta.cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
-        state.validators.version = 4;
-        state.validators.sets.push((4, (1..=4).map(|number| key(number).id()).collect()));
+        state.group.for_test().cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
+        state.records.for_test().validators.version = 4;
+        state.records.for_test().validators.sets.push((4, (1..=4).map(|number| key(number).id()).collect()));
         for number in 10..14 {
-            state.wallets.insert(key(number).id(), Wallet { balance: Points(70), ..Wallet::default() });
+            state
+                .ledger
+                .for_test()
+                .wallets
+                .insert(key(number).id(), Wallet { balance: Points(70), ..Wallet::default() });
         }
 
         let tree = StatementTree::of(&state);
         let sign = |number: &u8| (key(*number).id(), key(*number).sign(STATEMENT_TYPE, &tree.statement.payload()));
         let signed =
             SignedStatement { statement: tree.statement.clone(), signatures: signers.iter().map(sign).collect() };
-        let proof = tree.proof(state.wallets.keys().next_back().unwrap()).unwrap();
+        let proof = tree.proof(state.ledger.wallets.keys().next_back().unwrap()).unwrap();
         (to_json(&HoldingView::of(&proof, &signed)).to_string(), Directory::of(&state, 0))
     }
 

@@ -113,7 +113,7 @@ impl Cluster {
     }
 
     fn apply(&mut self, command: &Command) {
-        let index = LogIndex(self.state.meta.applied.0 + 1);
+        let index = LogIndex(self.state.group.applied.0 + 1);
         self.state.apply(index, command).reply.unwrap();
     }
 
@@ -149,8 +149,8 @@ impl Cluster {
 
     fn toggle_validator(&mut self, number: u8) {
         let node = key(number).id();
-        let operation = match self.state.validators.get(&node) {
-            Some(_) if self.state.validators.set.len() == 1 => return,
+        let operation = match self.state.records.validators.get(&node) {
+            Some(_) if self.state.records.validators.set.len() == 1 => return,
             Some(_) => Operation::RemoveValidator(node),
             None => Operation::AddValidator(Validator {
                 node,
@@ -178,7 +178,7 @@ impl Cluster {
     fn record(&self, body: &str) -> SubmittedRecord {
         let expires_ms = self.now_ms + HOUR_MS;
         let header =
-            Header { cluster: self.state.meta.cluster.to_string(), nonce: self.now_ms.to_string(), expires_ms };
+            Header { cluster: self.state.group.cluster.to_string(), nonce: self.now_ms.to_string(), expires_ms };
         let payload = header.payload(body.as_bytes());
         let signature = key(102).sign(RECORD_TYPE, &payload);
         SubmittedRecord { record: Record::new(key(102).id(), payload, Some(signature)), forward: 0, expires_ms }
@@ -191,21 +191,21 @@ impl Cluster {
 
     /// Batches can overtake each other, and wait while the set changes. Some clocks are wrong, and some seals lack times.
     fn seal_any_batch(&mut self) {
-        let pending: Vec<u64> = self.state.record_index.pending.iter().copied().collect();
+        let pending: Vec<u64> = self.state.records.index.pending.iter().copied().collect();
         if pending.is_empty() {
             return;
         }
 
-        let batch = self.state.batches[&pending[self.random.index(pending.len())]].clone();
+        let batch = self.state.records.batches[&pending[self.random.index(pending.len())]].clone();
         let records: Vec<Record> =
-            self.state.contents[&batch.number].records.iter().map(|it| it.record.clone()).collect();
+            self.state.records.contents[&batch.number].records.iter().map(|it| it.record.clone()).collect();
         let codes = vec![0; records.len()];
         let attestation = self.state.attestation(&batch, &codes).unwrap();
         let skew_ms = if self.random.below(4) == 0 { None } else { Some(self.random.below(3) * HOUR_MS) };
-        let certificate = certify(attestation, &self.state.validators.keys(), batch.ordered_ms, skew_ms);
+        let certificate = certify(attestation, &self.state.records.validators.keys(), batch.ordered_ms, skew_ms);
 
         let Certificate { signatures, times, .. } = certificate.clone();
-        let set_version = self.state.validators.version;
+        let set_version = self.state.records.validators.version;
         self.apply(&Command::Seal(Box::new(Seal {
             batch: batch.number,
             attempt: 0,
@@ -230,11 +230,11 @@ impl Cluster {
 
         let statement = StatementTree::of(&self.state).statement;
         if self.state.awaits_statement(&statement) {
-            let (signed, proof) = self.sign_statement(statement, &self.state.validators.keys());
+            let (signed, proof) = self.sign_statement(statement, &self.state.records.validators.keys());
             self.own_rounds.push(signed.statement.round);
             self.apply(&Command::SealStatement(Box::new(SealStatement {
                 signed,
-                previous: self.state.meta.statement,
+                previous: self.state.ledger.statement,
             })));
             self.real.push(proof);
         }
@@ -254,16 +254,16 @@ impl Cluster {
     fn restore(&mut self, mishap: Mishap) -> usize {
         let Some(backup) = self.backup.take() else { return 0 };
         let last = self.directory();
-        let returning = self.state.validators.keys();
+        let returning = self.state.records.validators.keys();
         self.state = backup;
         let open_sets = self.suffer(mishap, &returning);
 
         let genesis = Genesis([8 + self.state.ancestors().len() as u8; 16]);
-        let founder = self.state.meta.seats[0].holder.clone();
+        let founder = self.state.group.seats[0].holder.clone();
         let restore = Restore { genesis, founder, now_ms: self.now_ms, level: FeatureLevel::NEWEST };
         self.apply(&Command::Restore(Box::new(restore)));
         self.operate(Operation::Recover(Box::new(Recovery::OpenSets(open_sets))));
-        self.apply(&testing::start_term(self.state.meta.term.0 + 1, key(100).id(), self.now_ms));
+        self.apply(&testing::start_term(self.state.group.term.0 + 1, key(100).id(), self.now_ms));
         self.apply(&Command::AddRecordFacts(Box::new(last.record_facts())));
 
         self.last_sealed = 0;
@@ -276,7 +276,7 @@ impl Cluster {
     }
 
     fn add_missing(&mut self, validators: &BTreeSet<NodeId>) {
-        let missing = validators - &self.state.validators.keys();
+        let missing = validators - &self.state.records.validators.keys();
         (1..=KEYS)
             .filter(|number| missing.contains(&key(*number).id()))
             .for_each(|number| self.toggle_validator(number));
@@ -284,11 +284,11 @@ impl Cluster {
 
     /// Returns the sets whose end is not committed.
     fn suffer(&mut self, mishap: Mishap, listed: &BTreeSet<NodeId>) -> Vec<SetId> {
-        let set = SetId { genesis: self.state.meta.cluster.genesis, version: self.state.validators.version };
+        let set = SetId { genesis: self.state.group.cluster.genesis, version: self.state.records.validators.version };
         match mishap {
             Mishap::Nothing => {}
             Mishap::OldDisk => {
-                let validator = self.state.validators.set[0].node;
+                let validator = self.state.records.validators.set[0].node;
                 let seal = self.newest_seal.as_ref();
                 if let Some(sign) = seal.and_then(|seal| self.state.sign_in_certificate(validator, seal, self.now_ms)) {
                     self.apply(&Command::ValidatorAhead(sign));
@@ -307,7 +307,7 @@ impl Cluster {
     /// Lets the saved keys count, and reopens the sets that `verify` names. Returns their number.
     fn follow_advice(&mut self, saved: &Directory) -> usize {
         let saved = saved.record_facts().sets;
-        if !KeyConflict::between(self.state.validators.earlier_sets(), &saved).is_empty() {
+        if !KeyConflict::between(self.state.records.validators.earlier_sets(), &saved).is_empty() {
             self.operate(Operation::ReplaceSets(saved));
         }
 
@@ -330,7 +330,7 @@ impl Cluster {
     fn check_ends(&self) {
         let directory = self.directory();
         let real = StatementTree::of(&self.state).statement;
-        for earlier in self.state.validators.earlier_sets() {
+        for earlier in self.state.records.validators.earlier_sets() {
             let cluster = ClusterId { genesis: earlier.genesis, ..real.cluster.clone() };
             let time_ms = earlier.end.unwrap().time_ms + 1;
             let newest = earlier.sets.last().unwrap().0;
@@ -358,11 +358,15 @@ impl Cluster {
 
         for first_sequence in self.own_records.last().copied().into_iter().chain([self.last_sealed + 1]) {
             // The thief tries the batch number and the times that are most likely to be within the tenure.
-            let batches =
-                self.state.batches.values().filter(|it| it.sealed.iter().any(|seal| seal.set_version == set_version));
+            let batches = self
+                .state
+                .records
+                .batches
+                .values()
+                .filter(|it| it.sealed.iter().any(|seal| seal.set_version == set_version));
             let (batch, ordered_ms) = batches.map(|it| (it.number, it.ordered_ms)).next().unwrap_or((1, self.now_ms));
             let attestation = Attestation {
-                cluster: self.state.meta.cluster.clone(),
+                cluster: self.state.group.cluster.clone(),
                 batch,
                 attempt: 0,
                 set_version,
@@ -377,7 +381,7 @@ impl Cluster {
         let real = StatementTree::of(&self.state).statement;
         let tenure = self.directory().set_of(&real.cluster, set_version).unwrap().tenure;
         let time_ms = tenure.and_then(|tenure| tenure.times_ms).map_or(self.now_ms, |span| span.first);
-        let next_round = self.state.meta.statement.map_or(RoundId(1), |last| last.round.next());
+        let next_round = self.state.ledger.statement.map_or(RoundId(1), |last| last.round.next());
         for round in self.own_rounds.last().copied().into_iter().chain([next_round]) {
             forged.push(self.sign_statement(Statement { round, time_ms, set_version, ..real.clone() }, signers).1);
         }
@@ -387,14 +391,14 @@ impl Cluster {
     /// Returns how many forgeries had a quorum of their set.
     fn check_forgeries(&mut self, seed: u64) -> usize {
         // The largest minority that is no quorum, and all keys outside the present set.
-        let mut honest: Vec<NodeId> = self.state.validators.keys().into_iter().collect();
+        let mut honest: Vec<NodeId> = self.state.records.validators.keys().into_iter().collect();
         for _ in 0..(honest.len() - 1) / 2 {
             honest.remove(self.random.index(honest.len()));
         }
 
         let directory = self.directory();
         let mut with_quorum = 0;
-        for (version, keys) in &self.state.validators.sets {
+        for (version, keys) in &self.state.records.validators.sets {
             let stolen: BTreeSet<NodeId> = keys.iter().copied().filter(|node| !honest.contains(node)).collect();
             if stolen.len() < least_quorum(keys.len()) {
                 continue;
@@ -471,13 +475,13 @@ fn every_real_proof_verifies_and_no_minority_makes_a_later_one() {
 fn an_ended_set_cannot_move_a_proof_to_another_time_or_batch() {
     let mut cluster = Cluster::new(0, FeatureLevel::NEWEST);
     cluster.order();
-    let batch = cluster.state.batches[&1].clone();
-    let records: Vec<Record> = cluster.state.contents[&1].records.iter().map(|it| it.record.clone()).collect();
+    let batch = cluster.state.records.batches[&1].clone();
+    let records: Vec<Record> = cluster.state.records.contents[&1].records.iter().map(|it| it.record.clone()).collect();
     let attestation = cluster.state.attestation(&batch, &vec![0; records.len()]).unwrap();
     cluster.seal_any_batch();
     cluster.settle_and_seal_statement();
     let statement = StatementTree::of(&cluster.state).statement;
-    let signers = cluster.state.validators.keys();
+    let signers = cluster.state.records.validators.keys();
     cluster.toggle_validator(2);
 
     let directory = cluster.directory();
@@ -515,13 +519,13 @@ fn only_an_old_disk_without_hellos_needs_a_reopening() {
 fn an_open_set_proves_no_time_after_the_end_until_an_admin_moves_it() {
     let mut cluster = Cluster::new(0, FeatureLevel::NEWEST);
     cluster.order();
-    let records: Vec<Record> = cluster.state.contents[&1].records.iter().map(|it| it.record.clone()).collect();
-    let attestation = cluster.state.attestation(&cluster.state.batches[&1], &vec![0; records.len()]).unwrap();
-    let signers = cluster.state.validators.keys();
+    let records: Vec<Record> = cluster.state.records.contents[&1].records.iter().map(|it| it.record.clone()).collect();
+    let attestation = cluster.state.attestation(&cluster.state.records.batches[&1], &vec![0; records.len()]).unwrap();
+    let signers = cluster.state.records.validators.keys();
     cluster.backup = Some(cluster.state.clone());
     cluster.restore(Mishap::Nothing);
 
-    let end_ms = cluster.state.validators.restore_end.unwrap().time_ms;
+    let end_ms = cluster.state.records.validators.restore_end.unwrap().time_ms;
     let [at_end, too_late, without_times] = [(end_ms, Some(0)), (end_ms + 1, Some(0)), (end_ms + 1, None)]
         .map(|(ms, skew_ms)| record_proof(certify(attestation.clone(), &signers, ms, skew_ms), ms, records.clone()));
     let directory = cluster.directory();

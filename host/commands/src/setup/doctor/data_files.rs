@@ -51,8 +51,8 @@ fn end_of_stopped(folder: &Path) -> Option<Finding> {
     let mut stopped = StoppedSuper::read(&folder.join(FileKind::State.name())).ok()?;
     // Without its log, a restore too gets only the stored state.
     let _reported_above = stopped.apply_log(&folder.join(FileKind::Log.name()));
-    let meta = &stopped.state.meta;
-    (meta.seats.len() > 1).then(|| end_of_files(meta.settled.0, meta.stamp_ms))
+    let state = &stopped.state;
+    (state.group.seats.len() > 1).then(|| end_of_files(state.rounds.settled.0, state.clock.stamp_ms))
 }
 
 /// What an operator compares between the supers before a restore. Two changes can fall into one second.

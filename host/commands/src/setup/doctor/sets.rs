@@ -51,10 +51,10 @@ mod tests {
         let known = Tenure { records: Some(Span::of(1)), ..Tenure::default() };
 
         let mut state = State::default();
-        state.validators.set = keys(3).into_iter().map(validator).collect();
-        state.validators.sets = (1..).zip([1, 2, 3, 2, 1, 3].map(keys)).collect();
+        state.records.for_test().validators.set = keys(3).into_iter().map(validator).collect();
+        state.records.for_test().validators.sets = (1..).zip([1, 2, 3, 2, 1, 3].map(keys)).collect();
         let tenures = (1..).zip([unknown, unknown, unknown, known, Tenure::default()]).collect();
-        state.validators.limits = Some(SetLimits { tenures, ..SetLimits::default() });
+        state.records.for_test().validators.limits = Some(SetLimits { tenures, ..SetLimits::default() });
 
         let finding = check(&Directory::of(&state, 0)).unwrap();
         assert!(finding.detail.ends_with(": 1 (1 key), 2 (2 keys)"), "{finding:?}");

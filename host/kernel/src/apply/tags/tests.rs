@@ -31,17 +31,17 @@ fn a_decision_is_refused_if_its_subject_has_changed() {
     assert_ne!(read, current, "a scheduled change changes the tag");
 
     // Two decisions with the same tag: the second is refused and changes nothing.
-    let before = world.state.meta.settings_next.clone();
+    let before = world.state.settings.next.clone();
     let second = decide(&mut world, read, set("7000"));
     assert_eq!(second.reply, Err(Rejection::Changed { tag: current }));
-    assert_eq!((world.state.meta.settings_next.clone(), second.events), (before, Vec::new()));
+    assert_eq!((world.state.settings.next.clone(), second.events), (before, Vec::new()));
 
     // Setting the old value again, some rounds later, gives a new version.
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
     }
     let read = world.state.settings_tag();
-    let version = world.state.meta.settings_version;
+    let version = world.state.settings.version;
     assert!(decide(&mut world, read, set("6000")).reply.is_ok());
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
@@ -53,7 +53,7 @@ fn a_decision_is_refused_if_its_subject_has_changed() {
         world.settle(&SimulatedRound::default());
     }
 
-    assert!(world.state.meta.settings_version > version);
+    assert!(world.state.settings.version > version);
     assert_eq!(
         decide(&mut world, read, set("8000")).reply,
         Err(Rejection::Changed { tag: world.state.settings_tag() })

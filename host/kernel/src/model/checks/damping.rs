@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use self::legacy::Backoff;
 use super::finding::Finding;
 use crate::model::members::service::ServiceData;
-use crate::{Feature, Meta, RoundId, Settings};
+use crate::{Feature, FeatureLevel, RoundId, Settings};
 
 pub(crate) mod legacy;
 
@@ -146,9 +146,9 @@ impl RecentFailures {
         data.backoff = self.backoff;
     }
 
-    pub(crate) fn after(self, finding: Finding, round: RoundId, meta: &Meta) -> Self {
-        if !meta.level.has(Feature::GradualDamping) {
-            return Self { backoff: Backoff::after(self.backoff, finding, round, meta), ..self };
+    pub(crate) fn after(self, finding: Finding, round: RoundId, level: FeatureLevel, settings: &Settings) -> Self {
+        if !level.has(Feature::GradualDamping) {
+            return Self { backoff: Backoff::after(self.backoff, finding, round, level, settings), ..self };
         }
         Self { damping: self.damping.unwrap_or_default().after(finding, round), ..self }
     }

@@ -3,8 +3,9 @@
 use minicbor::{Decode, Encode};
 
 use super::Member;
+use crate::NodeId;
 use crate::base::format::format_utc;
-use crate::{Meta, NodeId};
+use crate::model::time::ClusterTime;
 
 /// A period of maintenance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -18,9 +19,9 @@ pub struct Window {
 }
 
 impl Window {
-    /// Whether it contains `now_ms`, by any of the [possible times](Meta::possible_offsets_ms).
-    pub fn is_active(self, meta: &Meta, now_ms: u64) -> bool {
-        let mut times = meta.possible_offsets_ms().map(|offset_ms| now_ms.saturating_add_signed(offset_ms));
+    /// Whether it contains `now_ms`, by any of the [possible times](crate::model::time::ClusterTime::possible_offsets_ms).
+    pub fn is_active(self, clock: &ClusterTime, now_ms: u64) -> bool {
+        let mut times = clock.possible_offsets_ms().map(|offset_ms| now_ms.saturating_add_signed(offset_ms));
         times.any(|time_ms| (self.start_ms..self.end_ms).contains(&time_ms))
     }
 

@@ -5,6 +5,7 @@ use core::ops::{Deref, DerefMut};
 use super::Profile;
 use super::outages::Outages;
 use super::owner::OwnerData;
+use crate::base::marks::Marked;
 use crate::base::shared::Shared;
 use crate::{MemberNumber, ProtocolVersion, RoundId};
 
@@ -12,7 +13,7 @@ use crate::{MemberNumber, ProtocolVersion, RoundId};
 /// the few fields that rounds need are cached beside the pointer.
 #[derive(Clone, Debug)]
 pub struct SharedProfile {
-    profile: Shared<Profile>,
+    profile: Marked<Shared<Profile>>,
     /// Cleared by every mutable access, so it is never stale.
     summary: Option<Summary>,
 }
@@ -62,6 +63,15 @@ impl SharedProfile {
         }
     }
 
+    pub(crate) const fn mark(&mut self) {
+        self.profile.mark();
+    }
+
+    /// Whether the profile was changed since the last call.
+    pub(crate) fn take_mark(&mut self) -> bool {
+        self.profile.take_mark()
+    }
+
     /// Whether the field `reason` has this text.
     pub(crate) fn has_reason(&self, reason: &str) -> bool {
         if self.summary().has_reason { self.reason == reason } else { reason.is_empty() }
@@ -85,7 +95,7 @@ impl SharedProfile {
 
 impl From<Profile> for SharedProfile {
     fn from(profile: Profile) -> Self {
-        Self { profile: profile.into(), summary: None }
+        Self { profile: Shared::from(profile).into(), summary: None }
     }
 }
 

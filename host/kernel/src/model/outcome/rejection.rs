@@ -72,9 +72,11 @@ pub enum Rejection {
     /// A value is invalid: for example, a name is too long or has characters that are not allowed.
     #[n(10)]
     Malformed {
-        /// What is malformed, and how to correct it.
+        /// What is malformed, and how to correct it unless a command does that.
         #[n(0)]
         what: String,
+        #[n(1)]
+        cure: Option<Cure>,
     },
     /// More was claimed than was earned. Nothing is paid.
     #[n(11)]
@@ -349,4 +351,52 @@ pub enum Rejection {
     /// Approvals are missing or invalid.
     #[n(90)]
     Approval(#[n(0)] ApprovalError),
+}
+
+impl Rejection {
+    pub fn malformed(what: impl Into<String>) -> Self {
+        Self::Malformed { what: what.into(), cure: None }
+    }
+}
+
+/// What to do about a malformed request, if that takes a command. The API has the words, because it knows the commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Cure {
+    /// Import the keys of a set of validators.
+    #[n(0)]
+    ImportKeys,
+    /// Import keys from before the withdrawal of a set.
+    #[n(1)]
+    ImportEarlierKeys,
+    /// Try a signing policy on records.
+    #[n(2)]
+    TestPolicy,
+    /// Try a check on a URL, or only observe its results.
+    #[n(3)]
+    TryCheck,
+    /// Delete a repeated line of a compensation, or pay it on purpose.
+    #[n(4)]
+    PayAgain,
+    /// Rename a column of labels, or keep the labels of other members.
+    #[n(5)]
+    KeepOtherLabels,
+    /// The present owner names the next one.
+    #[n(6)]
+    PassOwnerOn,
+    /// The follower's own key names an owner.
+    #[n(7)]
+    SetOwner,
+    /// Admit a key without an owner, and let its former owner name one.
+    #[n(8)]
+    AdmitWithoutOwner,
+    /// Change the member instead of its admission.
+    #[n(9)]
+    SetNode,
+}
+
+impl Cure {
+    pub(crate) fn of(self, what: impl Into<String>) -> Rejection {
+        Rejection::Malformed { what: what.into(), cure: Some(self) }
+    }
 }

@@ -37,7 +37,7 @@ impl fmt::Display for AmountError {
             Self::Malformed => f.write_str(
                 "write digits with an optional decimal point, such as 1000 or 0.25, and no separators of thousands",
             ),
-            Self::TooPrecise(decimals) => write!(f, "this amount needs `--decimals {decimals}` or more"),
+            Self::TooPrecise(decimals) => write!(f, "this amount needs {decimals} decimals or more"),
             Self::TooLarge => f.write_str("this amount is too large"),
             Self::Zero => f.write_str("this amount must be above zero"),
         }
@@ -145,8 +145,10 @@ impl Price {
 
     /// The rate at which `total` points cost this budget, rounded down; `None` if this price is a rate.
     pub fn covering_rate(&self, total: u64) -> Option<String> {
-        let (budget, total) = (self.budget()?, u128::from(total.max(1)));
-        let (mut rate, mut rest) = (budget / total, budget % total);
+        let budget = self.budget()?;
+        let total = u128::from(total.max(1));
+        let mut rate = budget / total;
+        let mut rest = budget % total;
 
         let mut extra = 0;
         while rate < 10_u128.pow(SUGGESTED_DIGITS - 1) && extra < RATE_DECIMALS {

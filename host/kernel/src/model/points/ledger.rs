@@ -57,21 +57,6 @@ pub struct Wallet {
     pub former: Option<Box<FormerMember>>,
 }
 
-impl Wallet {
-    /// Removes points; the balance must cover them.
-    pub(crate) fn take(&mut self, points: Points, now_ms: u64) {
-        self.balance = self.balance.minus(points);
-        self.empty_since_ms = if self.balance == Points::ZERO { Some(now_ms) } else { None };
-    }
-
-    pub(crate) fn credit(&mut self, points: Points) {
-        self.balance = self.balance.plus(points);
-        if self.balance != Points::ZERO {
-            self.empty_since_ms = None;
-        }
-    }
-}
-
 /// The last transfer of a wallet, with its answer for retries.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LastTransfer {

@@ -4,7 +4,8 @@ use minicbor::{Decode, Encode};
 
 use crate::base::cbor;
 use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS, TRANSFER_KEYS};
-use crate::{Digest, Feature, FeatureLevel, Meta, Rejection};
+use crate::model::time::ClusterTime;
+use crate::{Digest, Feature, FeatureLevel, Rejection};
 
 /// The fields that identify a signed request and limit its validity.
 #[derive(Clone, Copy, Debug)]
@@ -22,10 +23,10 @@ impl SignedRequest {
     pub(crate) fn first_answer<'a, A>(
         &self,
         receipts: Option<&'a Receipts<A>>,
-        meta: &Meta,
+        clock: &ClusterTime,
         now_ms: u64,
     ) -> Option<Result<&'a A, Rejection>> {
-        let now_ms = meta.confirmed_at_ms(now_ms);
+        let now_ms = clock.confirmed_at_ms(now_ms);
         let latest = &receipts?.latest;
         let is_same = |receipt: &&Receipt<A>| (receipt.sequence, receipt.content) == (self.sequence, self.content);
         let has_key =
@@ -79,16 +80,17 @@ impl SignedRequest {
         &self,
         receipts: Option<Receipts<A>>,
         answer: A,
-        meta: &Meta,
+        level: FeatureLevel,
+        clock: &ClusterTime,
         now_ms: u64,
     ) -> Option<Receipts<A>> {
-        if !meta.level.has(Feature::Receipts) {
+        if !level.has(Feature::Receipts) {
             return None;
         }
 
         let mut receipts = receipts.unwrap_or(Receipts::new(None));
         let latest = &mut receipts.latest;
-        latest.retain(|receipt| is_recent(receipt.time_ms, meta.confirmed_at_ms(now_ms)));
+        latest.retain(|receipt| is_recent(receipt.time_ms, clock.confirmed_at_ms(now_ms)));
         latest.drain(..(latest.len() + 1).saturating_sub(RECEIPTS));
         latest.push(Receipt { sequence: self.sequence, key: self.key, content: self.content, time_ms: now_ms, answer });
         Some(receipts)
@@ -116,8 +118,8 @@ impl<A> Receipts<A> {
     }
 
     /// Stores the idempotency key of the receipt that the next request displaces.
-    pub(crate) fn keep_displaced_key(&mut self, meta: &Meta, now_ms: u64) {
-        if !meta.level.has(Feature::LongTermLimits) {
+    pub(crate) fn keep_displaced_key(&mut self, level: FeatureLevel, clock: &ClusterTime, now_ms: u64) {
+        if !level.has(Feature::LongTermLimits) {
             return;
         }
 
@@ -128,7 +130,7 @@ impl<A> Receipts<A> {
             keys.push(UsedKey { fingerprint: fingerprint(*key), time_ms: *time_ms });
         }
 
-        let confirmed_ms = meta.confirmed_at_ms(now_ms);
+        let confirmed_ms = clock.confirmed_at_ms(now_ms);
         keys.retain(|used| is_recent(used.time_ms, confirmed_ms));
         keys.drain(..keys.len().saturating_sub(TRANSFER_KEYS));
         if !keys.is_empty() {
@@ -137,9 +139,14 @@ impl<A> Receipts<A> {
     }
 
     /// The refusal of a request whose idempotency key is still valid, but has no receipt any more.
-    pub(crate) fn refuse_used_key(&self, request: &SignedRequest, meta: &Meta, now_ms: u64) -> Option<Rejection> {
+    pub(crate) fn refuse_used_key(
+        &self,
+        request: &SignedRequest,
+        clock: &ClusterTime,
+        now_ms: u64,
+    ) -> Option<Rejection> {
         let wanted = fingerprint(request.key?);
-        let confirmed_ms = meta.confirmed_at_ms(now_ms);
+        let confirmed_ms = clock.confirmed_at_ms(now_ms);
 
         let mut keys = self.used_keys.iter().flatten();
         let used = keys.find(|used| used.fingerprint == wanted && is_recent(used.time_ms, confirmed_ms))?;

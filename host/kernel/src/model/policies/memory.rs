@@ -114,12 +114,6 @@ impl Memory {
         }
     }
 
-    /// The bytes of a block for the store. Drops the block if it is all zero.
-    pub(crate) fn block_to_store(&mut self, block: u32) -> Option<Vec<u8>> {
-        self.drop_if_zero(block);
-        self.blocks.get(&block).cloned()
-    }
-
     /// Clears a member's row; `true` if it was not zero before.
     pub fn clear(&mut self, number: MemberNumber) -> bool {
         let (block, range) = self.locate(number);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 
 use crate::base::node_table::NodeTable;
-use crate::{NodeId, RowWrite, Standing};
+use crate::{NodeId, Standing};
 
 /// The facts about the author of one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -109,17 +109,6 @@ impl UsageTable {
         if rows.is_empty() {
             self.days.remove(&key.day);
         }
-    }
-
-    /// Raises a counter, and returns its earlier value.
-    pub(crate) fn add(&mut self, key: UsageKey, more: Usage) -> Usage {
-        let before = self.get(key).unwrap_or_default();
-        self.set(key, Some(before.plus(more)));
-        before
-    }
-
-    pub(crate) fn row(&self, key: UsageKey) -> RowWrite {
-        RowWrite::Usage(key, self.get(key))
     }
 
     pub(crate) fn counters(&self, day: u64) -> usize {

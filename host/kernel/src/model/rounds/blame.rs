@@ -65,26 +65,6 @@ impl ExcuseKind {
         }
     }
 
-    /// When it ends, as a phrase that follows "ends".
-    pub const fn end(self) -> &'static str {
-        match self {
-            Self::NoResult => "with the next result",
-            Self::Leaving | Self::Outage => "when the node leaves the queue, at the settlement",
-            Self::Reconnecting => "with the super's grace period",
-            Self::CutOff => {
-                "once the link works and the node had time to connect, with `pingward rounds accept`, or after a week"
-            }
-            Self::OtherSuper => "when such a super checks it again, with `pingward rounds accept`, or after a week",
-            Self::CommonCause => {
-                "once the cause is over and the service had time to catch up, with `pingward rounds accept`, or after a week"
-            }
-            Self::Patience => "with the third failed check, and is renewed once the service passes steadily",
-            Self::SuspectRound => "with the next trusted round, or with `pingward rounds accept`",
-            Self::Maintenance => "with the maintenance window",
-            Self::NeverPassed => "with the first passed check",
-        }
-    }
-
     /// Whether it says that the supers may have caused a member's silence.
     pub const fn doubts_silence(self) -> bool {
         matches!(self, Self::NoResult | Self::Reconnecting | Self::CutOff | Self::Outage)

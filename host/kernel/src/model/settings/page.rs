@@ -46,8 +46,7 @@ impl Page {
     }
 
     pub(crate) fn check(&self) -> Result<(), Rejection> {
-        let invalid =
-            |name: &str, error: &dyn core::fmt::Display| Rejection::Malformed { what: format!("the {name}: {error}") };
+        let invalid = |name: &str, error: &dyn core::fmt::Display| Rejection::malformed(format!("the {name}: {error}"));
         plain::check_chars(&self.title, TITLE_CHARS).map_err(|error| invalid("title", &error))?;
         for (name, text, longest) in [("text", &self.text, TEXT_CHARS), ("notice", &self.notice, NOTICE_CHARS)] {
             plain::check_chars(&text.replace('\n', " "), longest).map_err(|error| invalid(name, &error))?;

@@ -11,9 +11,9 @@ impl CertificateChange {
     /// Whether a check of the next round can find this. A handshake accepts no expired certificate.
     pub(super) fn is_possible(self, state: &State) -> bool {
         let Self::Expiring(expiry) = self else { return true };
-        let slack_ms = CLOCK_SLACK_MS.saturating_add(state.meta.settings.interval_ms);
-        let earliest_ms = state.meta.settled_ms.saturating_sub(slack_ms);
-        let latest_ms = state.meta.settled_ms.saturating_add(NOTICE_MS).saturating_add(slack_ms);
+        let slack_ms = CLOCK_SLACK_MS.saturating_add(state.settings.active.interval_ms);
+        let earliest_ms = state.rounds.settled_ms.saturating_sub(slack_ms);
+        let latest_ms = state.rounds.settled_ms.saturating_add(NOTICE_MS).saturating_add(slack_ms);
         (earliest_ms..=latest_ms).contains(&expiry.until_ms)
     }
 }
@@ -34,7 +34,7 @@ impl CertificateChanges {
             let sightings = &state.members.get(node)?.expiring_certificate()?.sightings;
             sightings.iter().find(|sighting| sighting.seat == seat).copied()
         };
-        Self { known: queue.iter().map(known).collect(), settled: state.meta.settled, changes: Vec::new() }
+        Self { known: queue.iter().map(known).collect(), settled: state.rounds.settled, changes: Vec::new() }
     }
 
     pub(super) fn add(&mut self, at: usize, conclusion: &Conclusion) {

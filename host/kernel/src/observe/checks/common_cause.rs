@@ -171,9 +171,9 @@ impl<'a> Evidence<'a> {
             CheckOutcome::Failed => {}
         }
 
-        let round = self.state.meta.settled.next();
+        let round = self.state.rounds.settled.next();
         let mut failure = stored.unwrap_or(Failure::new(round));
-        let settings = &self.state.meta.settings;
+        let settings = &self.state.settings.active;
         let value_us = self.deciding_failures(at, member).next().and_then(|(_, result)| self.value_us(result));
         let measured_ms = value_us.unwrap_or(0).unsigned_abs() / 1_000;
 
@@ -276,7 +276,7 @@ impl<'a> Evidence<'a> {
         }
 
         let Some(view) = self.views.get(&seat) else { return Resemblance::default() };
-        let usual = self.state.meta.usual_times.iter().flatten().find(|usual| usual.seat == seat);
+        let usual = self.state.checks.usual_times.iter().flatten().find(|usual| usual.seat == seat);
         let all = self.compare(view, usual, failed);
         let own_result =
             self.unplanned(member, self.checks.result_of(seat, at)).filter(|_| self.was_working(at, member));
@@ -362,18 +362,17 @@ impl<'a> Evidence<'a> {
 
     /// The usual times of the supers after this round. A super without a passed check keeps its times.
     pub(crate) fn usual_times(&self) -> Vec<UsualTimes> {
-        let meta = &self.state.meta;
         let mut all = Vec::new();
-        for seat in meta.seats.iter().map(|row| row.seat) {
-            let before = meta.usual_times.iter().flatten().find(|usual| usual.seat == seat).copied();
+        for seat in self.state.group.seats.iter().map(|row| row.seat) {
+            let before = self.state.checks.usual_times.iter().flatten().find(|usual| usual.seat == seat).copied();
             let columns = self.checks.seats.iter().find(|(other, _)| *other == seat);
             let now = columns.and_then(|(_, columns)| self.medians(seat, columns));
 
             if let Some(before) = before
                 && let Some(now) = now
             {
-                let value_us = follow(before.value_us, now.value_us, meta.settings.interval_ms);
-                let duration_us = follow(before.duration_us, now.duration_us, meta.settings.interval_ms);
+                let value_us = follow(before.value_us, now.value_us, self.state.settings.active.interval_ms);
+                let duration_us = follow(before.duration_us, now.duration_us, self.state.settings.active.interval_ms);
                 all.push(UsualTimes { seat, value_us, duration_us });
             } else {
                 all.extend(before.or(now));

@@ -26,7 +26,7 @@ impl CheckReport {
             return None;
         }
 
-        let len = state.queue.len();
+        let len = state.members.queue.len();
         let policy = state.slot(Slot::Check).row.active;
         let mut report = Self {
             mode,
@@ -36,7 +36,11 @@ impl CheckReport {
             confirmed: Bits::zeros(len),
             fault: None,
             excused: Bits::zeros(len),
-            level: if state.has(Feature::FailureOutweighsUnknown) { state.meta.level } else { FeatureLevel::default() },
+            level: if state.has(Feature::FailureOutweighsUnknown) {
+                state.settings.level
+            } else {
+                FeatureLevel::default()
+            },
             doubted: None,
         };
 
@@ -104,7 +108,7 @@ impl CheckReport {
             return;
         }
 
-        let round = state.meta.settled.next();
+        let round = state.rounds.settled.next();
         for (at, (_, member)) in state.queued().enumerate() {
             let Some(seats) = to_base(at).and_then(|position| doubting.get(&position)) else { continue };
             let is_sure = self
@@ -112,9 +116,9 @@ impl CheckReport {
                 .any(|(seat, result)| result.verdict.is_by_component() || seat.is_in(member.hot.passed_by & !seats));
             let failure = member.profile.service.as_deref().and_then(|data| data.failure);
             let has_expired =
-                failure.is_some_and(|failure| failure.excuse_deadline(&state.meta.settings, round).is_none());
+                failure.is_some_and(|failure| failure.excuse_deadline(&state.settings.active, round).is_none());
             if self.outcome(at) == CheckOutcome::Failed && !is_sure && !has_expired {
-                self.doubted.get_or_insert_with(|| Bits::zeros(state.queue.len())).set(at);
+                self.doubted.get_or_insert_with(|| Bits::zeros(state.members.queue.len())).set(at);
             }
         }
     }

@@ -68,10 +68,10 @@ pub(crate) fn checked(seat: u8, letters: &str) -> PartialReport {
 /// The merged report of members that were up, and have no stored service.
 pub(crate) fn merged_at(level: FeatureLevel, mode: &str, partials: &[PartialReport]) -> Report {
     let mut state = fixture::state(partials.len() as u8, partials[0].rtt.len() as u8);
-    state.meta.level = level;
-    state.meta.settings.set("checks.mode", mode).unwrap();
-    state.slot_mut(Slot::Check).row.active = Some(policy("check"));
-    merge::merge(&state, &fixture::OPEN, &state.queue, partials)
+    state.settings.for_test().level = level;
+    state.settings.for_test().active.set("checks.mode", mode).unwrap();
+    state.policies.for_test().unmarked_slot(Slot::Check).row.active = Some(policy("check"));
+    merge::merge(&state, &fixture::OPEN, &state.members.queue, partials)
 }
 
 pub(crate) fn service(port: u16) -> Option<Service> {
@@ -108,7 +108,7 @@ impl World {
     }
 
     pub(crate) fn next_round(&self) -> OpenRound {
-        OpenRound { round: self.state.meta.settled.next(), term: self.term, base: self.state.meta.settled }
+        OpenRound { round: self.state.rounds.settled.next(), term: self.term, base: self.state.rounds.settled }
     }
 
     /// Settles a round in which the super reports these [letters](checked).
@@ -123,16 +123,16 @@ impl World {
     }
 
     pub(crate) fn settle_partials(&mut self, partials: &[PartialReport]) -> Outcome {
-        let report = merge::merge(&self.state, &self.next_round(), &self.state.queue, partials);
+        let report = merge::merge(&self.state, &self.next_round(), &self.state.members.queue, partials);
         let having = |presence| {
-            let members = self.state.queue.iter().enumerate();
+            let members = self.state.members.queue.iter().enumerate();
             members.filter(|(at, _)| report.presence(*at) == presence).map(|(_, node)| *node).collect()
         };
         let down = having(Presence::Down);
         let unknown = having(Presence::Unknown);
         let causes = report.guard_result.causes;
 
-        self.now_ms += self.state.meta.settings.interval_ms;
+        self.now_ms += self.state.settings.active.interval_ms;
         let mut settle = self.settlement(&SimulatedRound { down, unknown, causes, ..SimulatedRound::default() });
         settle.report = report;
 
@@ -167,8 +167,9 @@ impl World {
     }
 
     pub(crate) fn change_meta(&mut self, change: impl FnOnce(&mut crate::Meta)) {
-        change(&mut self.state.meta);
-        self.restore([RowWrite::Meta(Box::new(self.state.meta.clone()))]);
+        let mut meta = self.state.meta();
+        change(&mut meta);
+        self.restore([RowWrite::Meta(Box::new(meta))]);
     }
 
     /// Makes rounds 1 s long, and gives the check the reasons [`AGE`] and [`OFFSET`].
@@ -182,7 +183,7 @@ impl World {
 
     /// Settles a round with a result for each member from `A` on, and returns those that are down in a trusted round.
     pub(crate) fn struck(&mut self, results: impl IntoIterator<Item = CheckResult>) -> String {
-        let queue = self.state.queue.clone();
+        let queue = self.state.members.queue.clone();
         let mut partial = checked(0, &"p".repeat(queue.len()));
         for (member, result) in ('A'..).zip(results) {
             if let Ok(at) = queue.binary_search(&node(&member.to_string())) {
@@ -192,7 +193,7 @@ impl World {
         self.settle_partial(partial);
 
         let is_struck =
-            |node: &&_| !self.state.meta.suspect && self.state.members[*node].hot.presence == Presence::Down;
+            |node: &&_| !self.state.rounds.suspect && self.state.members[*node].hot.presence == Presence::Down;
         queue.iter().filter(is_struck).map(|node| name(*node)).collect()
     }
 

@@ -68,11 +68,10 @@ pub struct CheckPlan {
 impl State {
     /// The plan for a round that is not settled yet; `None` if checks are off or the slot has no component in that round.
     pub fn check_plan(&self, round: RoundId) -> Option<CheckPlan> {
-        let meta = &self.meta;
         let slot = &self.slot(Slot::Check).row;
-        let settings = match &meta.settings_next {
+        let settings = match &self.settings.next {
             Some((from, next)) if *from <= round => next,
-            Some(_) | None => &meta.settings,
+            Some(_) | None => &self.settings.active,
         };
         if settings.check_mode() == CheckMode::Off {
             return None;
@@ -85,7 +84,7 @@ impl State {
         let row = self.policies.get(&policy)?;
 
         // The walk of the pings uses the active interval, and the checks must end with it.
-        let interval_ms = meta.settings.interval_ms.min(settings.interval_ms);
+        let interval_ms = self.settings.active.interval_ms.min(settings.interval_ms);
         Some(CheckPlan {
             policy,
             config: row.config.clone(),
@@ -97,7 +96,7 @@ impl State {
 
     /// The offsets from the cluster's time by which a failed reply may pass, ms. Empty unless that time is in doubt.
     pub fn check_offsets_ms(&self) -> Vec<i64> {
-        self.meta.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0).collect()
+        self.clock.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0).collect()
     }
 }
 

@@ -149,7 +149,7 @@ fn excuse_failed_check(round: &Circumstances<'_>, at: usize, member: &Member, pi
     let failure = evidence.failure(at, member)?;
 
     // A dead service must not stay excused for ever. After the deadline, or `rounds accept`, nothing below applies.
-    let deadline = failure.excuse_deadline(&state.meta.settings, report.round)?;
+    let deadline = failure.excuse_deadline(&state.settings.active, report.round)?;
 
     // A super at which the service has not passed may use a route on which it never worked. But a follower that has
     // failed where it passed must not escape its strikes by connecting to other supers.
@@ -208,7 +208,7 @@ fn link_excuse_end(round: &Circumstances<'_>, member: &Member, pings: Pings) -> 
     // A dead member must not hide behind a bad link for ever, so the excuse is limited from its last answer on.
     // `rounds accept` ends `trusted_up`, and with it the long limit.
     let longest = if hot.trusted_up {
-        MAX_EXCUSE_MS / round.state.meta.settings.interval_ms.max(1)
+        MAX_EXCUSE_MS / round.state.settings.active.interval_ms.max(1)
     } else {
         RECENT_ANSWER_ROUNDS
     };

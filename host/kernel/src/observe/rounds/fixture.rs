@@ -71,13 +71,13 @@ pub(crate) fn profile(number: u32) -> Profile {
 /// the queue. All members were up, and all supers pinged them.
 pub(crate) fn state(seats: u8, members: u8) -> State {
     let mut state = State::default();
-    state.meta.cluster = testing::cluster_id();
-    state.meta.level = FeatureLevel::NEWEST;
-    state.meta.seats = (0..seats).map(row).collect();
-    state.meta.term = Term(1);
-    state.meta.settled = RoundId(9);
-    state.meta.settled_term = Term(1);
-    state.meta.trusted = RoundId(9);
+    state.group.for_test().cluster = testing::cluster_id();
+    state.settings.for_test().level = FeatureLevel::NEWEST;
+    state.group.for_test().seats = (0..seats).map(row).collect();
+    state.group.for_test().term = Term(1);
+    state.rounds.for_test().settled = RoundId(9);
+    state.rounds.for_test().settled_term = Term(1);
+    state.rounds.for_test().trusted = RoundId(9);
 
     for i in 0..members {
         let mut member = Member::new(profile(i.into()));
@@ -87,9 +87,10 @@ pub(crate) fn state(seats: u8, members: u8) -> State {
             trusted_up: true,
             last_pinged_by: ((1_u16 << seats) - 1) as u8,
             ..Hot::default()
-        };
-        state.numbers.insert(MemberNumber(i.into()), node(i));
-        state.members.insert(node(i), member);
+        }
+        .into();
+        state.members.for_test().numbers.insert(MemberNumber(i.into()), node(i));
+        state.members.for_test().by_key.insert(node(i), member);
     }
 
     requeue(&mut state);
@@ -98,7 +99,7 @@ pub(crate) fn state(seats: u8, members: u8) -> State {
 
 /// Rebuilds the queue from the queue states of the members.
 pub(crate) fn requeue(state: &mut State) {
-    state.queue = state.queued().map(|(node, _)| *node).collect();
+    state.members.for_test().queue = state.queued().map(|(node, _)| *node).collect();
 }
 
 pub(crate) const OPEN: OpenRound = OpenRound { round: RoundId(10), term: Term(1), base: RoundId(9) };
@@ -135,7 +136,7 @@ pub(crate) fn merge_at_each_level(
     let report = merge::merge(state, open, queue, partials);
     let mut earlier_state = state.clone();
     for level in [FeatureLevel(0), FeatureLevel::SIX] {
-        earlier_state.meta.level = level;
+        earlier_state.settings.for_test().level = level;
         let mut earlier = merge::merge(&earlier_state, open, queue, partials);
         // These levels take one of one for a mass loss.
         if lone::Lone::of(state).is_some() {

@@ -25,8 +25,8 @@ pub(crate) mod legacy;
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
 /// has is ignored.
 pub fn evaluate(report: &Report, state: &State) -> GuardResult {
-    let settings = &state.meta.settings;
-    let mut result = GuardResult { term_before: state.meta.settled_term, ..GuardResult::default() };
+    let settings = &state.settings.active;
+    let mut result = GuardResult { term_before: state.rounds.settled_term, ..GuardResult::default() };
 
     // Only members that worked can show a new loss. The comparison is with the last *trusted* round, because a long
     // outage would otherwise be suspect once, and then count against everybody.
@@ -40,7 +40,7 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     }
 
     // A member with a window cannot be missing, but if it works, it shows that the loss is not general.
-    if state.meta.trusted > RoundId(0) {
+    if state.rounds.trusted > RoundId(0) {
         let planned = state
             .queued()
             .enumerate()
@@ -93,7 +93,7 @@ pub(super) fn is_expected(state: &State, member: &Member, rounds: u64) -> bool {
 
 /// The positions of the members that [should answer](is_expected) in the next round.
 pub(crate) fn expected_positions(state: &State) -> impl Iterator<Item = usize> {
-    let has_baseline = state.meta.trusted > RoundId(0);
+    let has_baseline = state.rounds.trusted > RoundId(0);
     let members = state.queued().map(|(_, member)| member).enumerate();
     members.filter(move |(_, member)| has_baseline && is_expected(state, member, 1)).map(|(at, _)| at)
 }

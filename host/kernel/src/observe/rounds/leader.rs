@@ -58,8 +58,8 @@ impl MergeInput {
         let level_of =
             |seat: Seat| self.partials.iter().find(|partial| partial.seat == seat).map(|partial| partial.level);
         // A seat without a report has level 0 here, because its release is unknown.
-        let lowest = state.meta.seats.iter().map(|row| level_of(row.seat).unwrap_or_default()).min()?;
-        if lowest > state.meta.level { Some(lowest) } else { None }
+        let lowest = state.group.seats.iter().map(|row| level_of(row.seat).unwrap_or_default()).min()?;
+        if lowest > state.settings.level { Some(lowest) } else { None }
     }
 }
 
@@ -104,12 +104,12 @@ impl LeaderRounds {
     /// report that has arrived is not late. The call is due at [`LeaderRounds::next_due_us`], and at once after a
     /// partial report or a settlement.
     pub fn step(&mut self, now_us: u64, state: &State) -> Option<LeaderStep> {
-        if state.meta.term != self.term() {
+        if state.group.term != self.term() {
             return None;
         }
 
         // A settlement of the previous leader may still be applied. It replaces the round that is open here.
-        let settled = state.meta.settled;
+        let settled = state.rounds.settled;
         while self.rounds.front().is_some_and(|round| round.open.round <= settled) {
             self.rounds.pop_front();
         }
@@ -128,7 +128,7 @@ impl LeaderRounds {
             round.deadline_us = round.deadline_us.min(late_us);
         }
         // Only a settlement activates the shorter interval. If no round is open, the next one must therefore open early.
-        let timing = if self.rounds.is_empty() { shortest } else { Timing::of(&state.meta.settings) };
+        let timing = if self.rounds.is_empty() { shortest } else { Timing::of(&state.settings.active) };
         self.opening.apply_shorter_interval(now_us, timing.interval_us);
     }
 
@@ -171,8 +171,8 @@ impl LeaderRounds {
     }
 
     fn next_settlement(&mut self, now_us: u64, state: &State) -> Option<LeaderStep> {
-        let round = self.rounds.front_mut().filter(|round| round.open.round == state.meta.settled.next())?;
-        let mut awaited = state.meta.seats.iter().filter(|row| row.takes_part(&round.open));
+        let round = self.rounds.front_mut().filter(|round| round.open.round == state.rounds.settled.next())?;
+        let mut awaited = state.group.seats.iter().filter(|row| row.takes_part(&round.open));
         let all_arrived = awaited.all(|row| round.partials.contains_key(&row.seat));
 
         // A super that is down must not stop the rounds, so the leader waits for its report only until the deadline.
@@ -194,17 +194,17 @@ impl LeaderRounds {
 
     fn open_round(&mut self, now_us: u64, state: &State) -> Option<LeaderStep> {
         let (open, waited_us) = self.opening.openable_round(now_us, state).ok()?;
-        let timing = Timing::of(&state.meta.settings);
+        let timing = Timing::of(&state.settings.active);
         self.opening.note_opened(open.round, now_us, timing.interval_us);
         self.rounds.push_back(PendingRound {
             open,
-            queue: state.queue.clone(),
+            queue: state.members.queue.clone(),
             not_before_us: now_us,
             deadline_us: now_us.saturating_add(timing.interval_us).saturating_add(timing.timeout_us),
             partials: BTreeMap::new(),
             is_settling: false,
         });
-        Some(LeaderStep::Open { open, queue: state.queue.clone(), waited_us })
+        Some(LeaderStep::Open { open, queue: state.members.queue.clone(), waited_us })
     }
 }
 

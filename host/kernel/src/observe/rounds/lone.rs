@@ -80,7 +80,7 @@ impl<'a> Lone<'a> {
     /// A majority of the supers can share the uplink that has failed.
     fn fell_silent_with_super(&self, state: &State, report: &Report, grace_rounds: u64) -> bool {
         report.seats.iter().filter(|seat| !seat.reported).any(|seat| {
-            let is_removed = state.meta.seats.iter().all(|row| row.seat != seat.seat);
+            let is_removed = state.group.seats.iter().all(|row| row.seat != seat.seat);
             // The first missing report began the seat's last grace period.
             !is_removed && seat.grace_until.next() >= self.member.hot.last_up.plus(grace_rounds)
         })
@@ -90,7 +90,7 @@ impl<'a> Lone<'a> {
 /// Whether a member was up around the last trusted round. One lost ping must not leave its only peer without excuses.
 fn was_working(state: &State, member: &Member) -> bool {
     let hot = &member.hot;
-    let was_up = hot.last_up > RoundId(0) && hot.last_up.0.abs_diff(state.meta.trusted.0) <= RECENT_ANSWER_ROUNDS;
+    let was_up = hot.last_up > RoundId(0) && hot.last_up.0.abs_diff(state.rounds.trusted.0) <= RECENT_ANSWER_ROUNDS;
     let has_worked_lately = was_up && !hot.standing.is_excluded();
     is_expected(state, member, 1) || has_worked_lately
 }
@@ -156,7 +156,7 @@ impl LoneWatch {
             return;
         }
 
-        let timing = Timing::of(&state.meta.settings);
+        let timing = Timing::of(&state.settings.active);
         let since_us = earlier_us.unwrap_or_else(|| surroundings.now_us.saturating_sub(timing.timeout_us));
         self.silent_since_us = Some(since_us);
 

@@ -61,17 +61,17 @@ pub fn merge_without(
     // The result must not depend on the order in which the reports arrived.
     let mut partials: Vec<&PartialReport> = partials.iter().collect();
     partials.sort_by_key(|partial| partial.seat);
-    let positions = PositionMap::between(queue, &state.queue);
+    let positions = PositionMap::between(queue, &state.members.queue);
 
     // Followers that lost a super reconnect within the spread that the other supers announce. The supers' own trouble
     // therefore decides for how long an absence is excused.
     let spread_ms = partials.iter().map(|partial| partial.spread_ms).max().unwrap_or_default();
-    let grace_rounds = grace_rounds(&state.meta.settings, spread_ms);
+    let grace_rounds = grace_rounds(&state.settings.active, spread_ms);
     let seats = merge_seats(state, open, &partials, &positions, grace_rounds);
     let grace = Grace::of(&seats, open.round, grace_rounds);
 
     // No excuse may change what the supers saw, so the observations come first.
-    let len = state.queue.len();
+    let len = state.members.queue.len();
     let mut report = Report {
         round: open.round,
         term: open.term,
@@ -90,7 +90,7 @@ pub fn merge_without(
     };
     let all_pings = merge_pings(&mut report, state, &partials, &positions, grace_rounds);
     for partial in &partials {
-        merge_lists(&mut report, partial, &positions, state.meta.level);
+        merge_lists(&mut report, partial, &positions, state.settings.level);
     }
 
     // Rounds of earlier feature levels must replay with the rules that they had.
@@ -106,7 +106,7 @@ pub fn merge_without(
 
     // A listed member has no follower that would ask to return from a suspension.
     for (at, (_, member)) in state.queued().enumerate() {
-        if member.is_listed() && member.asks_to_return(state.meta.settled, report.presence(at)) {
+        if member.is_listed() && member.asks_to_return(state.rounds.settled, report.presence(at)) {
             report.return_requests.set(at);
         }
     }
@@ -125,12 +125,12 @@ fn merge_seats(
     positions: &PositionMap,
     grace_rounds: u64,
 ) -> Vec<SeatReport> {
-    let taking_part = state.meta.seats.iter().filter(|row| row.takes_part(open));
+    let taking_part = state.group.seats.iter().filter(|row| row.takes_part(open));
 
     let mut seats = Vec::new();
-    for row in taking_part.chain(&state.meta.removed_seats) {
+    for row in taking_part.chain(&state.group.removed_seats) {
         let partial = partials.iter().find(|partial| partial.seat == row.seat).copied();
-        let mut seat = seat_report(row, partial, open.round, grace_rounds, state.meta.settings.interval_ms);
+        let mut seat = seat_report(row, partial, open.round, grace_rounds, state.settings.active.interval_ms);
         if let Some(partial) = partial {
             seat.rtt = positions.column(&partial.rtt);
         }
@@ -159,7 +159,7 @@ fn merge_pings(
     let lone = Lone::of(state);
     let doubted_lone = lone.filter(|lone| lone.is_doubted(state, report, seats_at(&doubting, lone.at), grace_rounds));
 
-    let mut all_pings = Vec::with_capacity(state.queue.len());
+    let mut all_pings = Vec::with_capacity(state.members.queue.len());
     for (at, (_, member)) in state.queued().enumerate() {
         // Nobody has pinged a listed member, nor one that entered the queue after the round opened.
         let mut pings = match positions.to_base(at) {
@@ -217,7 +217,7 @@ fn assign_blame(
     let round = Circumstances { state, report: &*report, base: open.base, grace, evidence, without };
 
     // The report changes only after the loop, so no member's blame depends on that of another.
-    let mut blames = Vec::with_capacity(state.queue.len());
+    let mut blames = Vec::with_capacity(state.members.queue.len());
     for (at, (_, member)) in state.queued().enumerate() {
         let pings = all_pings.get(at).copied().unwrap_or_default();
         blames.push(blame(&round, at, member, pings));

@@ -118,7 +118,7 @@ impl<C: RoundChecks> Observer<C> {
     pub fn new(node: NodeId, state: &State, rejected_handshakes: u64) -> Self {
         let mut observer = Self {
             node,
-            timing: Timing::of(&state.meta.settings),
+            timing: Timing::of(&state.settings.active),
             actions: VecDeque::new(),
             queues: Queues::default(),
             announced: None,
@@ -193,7 +193,7 @@ impl<C: RoundChecks> Observer<C> {
         let position = |open: &OpenRound| (open.term, open.round);
         let is_unopened = position(&open) > self.last_opened;
         let is_latest = self.announced.is_none_or(|other| position(&open) > position(&other.open));
-        if is_unopened && is_latest && machine.read(|state| open.term >= state.meta.term) {
+        if is_unopened && is_latest && machine.read(|state| open.term >= state.group.term) {
             self.announced = Some(AnnouncedRound { open, leader, waited_us });
         }
 
@@ -204,7 +204,7 @@ impl<C: RoundChecks> Observer<C> {
     pub fn handle_applied(&mut self, machine: &mut impl Machine<Checks = C>) {
         let timing = machine.read(|state| {
             self.store_queue(state);
-            Timing::of(&state.meta.settings)
+            Timing::of(&state.settings.active)
         });
         if timing.interval_us < self.timing.interval_us {
             self.availability.apply_shorter_interval(machine.now_us());
@@ -232,7 +232,7 @@ impl<C: RoundChecks> Observer<C> {
         if !machine.is_voter() {
             return None;
         }
-        machine.read(|state| state.meta.seats.iter().find(|row| row.holder.node == self.node).cloned())
+        machine.read(|state| state.group.seats.iter().find(|row| row.holder.node == self.node).cloned())
     }
 
     /// Opens the announced round, as soon as the settlement whose queue it uses is applied.
@@ -240,7 +240,7 @@ impl<C: RoundChecks> Observer<C> {
         let Some(round) = self.announced else { return };
         let is_behind = machine.read(|state| {
             self.store_queue(state);
-            state.meta.settled < round.open.base
+            state.rounds.settled < round.open.base
         });
         if is_behind {
             return;

@@ -74,9 +74,9 @@ impl RoundOpener {
 
     /// The round that may be opened now, and how long it waited after it was due, µs.
     pub fn openable_round(&self, now_us: u64, state: &State) -> Result<(OpenRound, u64), WaitReason> {
-        let settled = state.meta.settled;
+        let settled = state.rounds.settled;
         let round = self.next(settled);
-        if state.meta.term != self.term {
+        if state.group.term != self.term {
             return Err(WaitReason::Term);
         }
         if !self.prepared {
@@ -115,7 +115,7 @@ impl RoundOpener {
 
 /// The policies that decide the next two rounds: the active ones, and those that are scheduled for one of these rounds.
 pub fn needed_policies(state: &State) -> Vec<Digest> {
-    let next = state.meta.settled.next();
+    let next = state.rounds.settled.next();
     let policies_of = |slot: Slot| {
         let row = &state.slot(slot).row;
         // The round after the next one may be opened before the next is settled.
@@ -255,10 +255,10 @@ pub struct Queues {
 impl Queues {
     /// Stores the queue of a state. Repeated calls with the same state have no effect.
     pub fn store(&mut self, state: &State) {
-        if self.queues.back().is_some_and(|(round, _)| *round >= state.meta.settled) {
+        if self.queues.back().is_some_and(|(round, _)| *round >= state.rounds.settled) {
             return;
         }
-        self.queues.push_back((state.meta.settled, state.queue.clone()));
+        self.queues.push_back((state.rounds.settled, state.members.queue.clone()));
         while self.queues.len() > STORED_QUEUES {
             self.queues.pop_front();
         }

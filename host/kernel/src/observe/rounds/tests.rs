@@ -111,7 +111,7 @@ impl Sim {
         sim.apply(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         sim.apply(testing::raise_level(FeatureLevel::NEWEST, 0));
         for seat in 1..seats {
-            sim.state.meta.seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
+            sim.state.group.for_test().seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
         }
 
         for seat in 0..seats {
@@ -224,7 +224,7 @@ impl Sim {
             let supers = (0..self.supers.len()).map(|seat| awake(seat, self.due_us(seat)));
             let pongs = self.pongs.iter().map(|(at_us, seat, ..)| awake(*seat, *at_us));
             // The leader is on seat 0.
-            let leader_due = self.leader_rounds.next_due_us(self.state.meta.settled).map(|us| awake(0, us));
+            let leader_due = self.leader_rounds.next_due_us(self.state.rounds.settled).map(|us| awake(0, us));
 
             let next_us = supers.chain(pongs).chain(leader_due).min().unwrap_or(until_us).max(self.now_us);
             self.now_us = next_us.min(until_us);
@@ -348,7 +348,7 @@ impl Sim {
         let trusted = self.state.queued().enumerate().filter(|(_, (_, member))| member.hot.trusted_up);
         let is_cut_off = |at| report.stored_excuse(at).is_some_and(|excuse| excuse.kind == ExcuseKind::CutOff);
         let missing = trusted.filter(|(at, _)| report.presence(*at) == Presence::Down || is_cut_off(*at)).count();
-        let first = self.state.meta.trusted == RoundId(0);
+        let first = self.state.rounds.trusted == RoundId(0);
         assert_eq!(report.guard_result.missing as usize, if first { 0 } else { missing });
         assert_eq!(report.guard_result.partials as usize, merge_input.signed.len());
         assert_eq!(
@@ -468,7 +468,7 @@ proptest! {
                     sim.restart(0, length_us);
                 }
             }
-            if term > sim.state.meta.term.0 {
+            if term > sim.state.group.term.0 {
                 sim.start_term(term);
             }
 

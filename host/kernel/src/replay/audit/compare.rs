@@ -114,7 +114,7 @@ fn payout(derived: &Payout, rows: &[PayoutRow]) -> Compared {
 
 fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared {
     if let (Some(recorded), Some(derived)) = (&recorded.round, &derived.round) {
-        let node = |at: usize| state.numbers.get(derived.members.get(at)?);
+        let node = |at: usize| state.members.numbers.get(derived.members.get(at)?);
         value("digest of the settlement", &recorded.digest, &derived.digest)?;
         column("points in the stored round", &recorded.points, &derived.points, node)?;
         column("presence code in the stored round", &recorded.presence, &derived.presence, node)?;
@@ -140,19 +140,20 @@ const fn owner(account: Account) -> Option<NodeId> {
 
 fn states(recorded: &State, derived: &State) -> Compared {
     let both = [recorded, derived];
-    value("log index", &recorded.meta.applied, &derived.meta.applied)?;
-    let keys: BTreeSet<_> = both.iter().flat_map(|state| state.members.keys().chain(state.wallets.keys())).collect();
+    value("log index", &recorded.group.applied, &derived.group.applied)?;
+    let keys: BTreeSet<_> =
+        both.iter().flat_map(|state| state.members.keys().chain(state.ledger.wallets.keys())).collect();
     for key in keys {
         account(recorded, derived, *key).map_err(|found| found.about(Some(key)))?;
     }
 
     fields("cluster", &completed_meta(recorded), &completed_meta(derived))?;
 
-    let [recorded_payouts, derived_payouts] = both.map(|state| state.payouts.values().collect::<Vec<_>>());
+    let [recorded_payouts, derived_payouts] = both.map(|state| state.ledger.payouts.values().collect::<Vec<_>>());
     list("payouts", &recorded_payouts, &derived_payouts, |_| None)?;
-    fields("validators", &recorded.validators, &derived.validators)?;
-    for (key, _) in both.iter().flat_map(|state| state.usage.iter()) {
-        fields("count of an author's records", &recorded.usage.get(key), &derived.usage.get(key))
+    fields("validators", &recorded.records.validators, &derived.records.validators)?;
+    for (key, _) in both.iter().flat_map(|state| state.records.usage.iter()) {
+        fields("count of an author's records", &recorded.records.usage.get(key), &derived.records.usage.get(key))
             .map_err(|found| found.about(Some(&key.author)))?;
     }
 
@@ -168,7 +169,7 @@ fn states(recorded: &State, derived: &State) -> Compared {
 
 /// A state that is loaded from disk has defaults for the settings that its release did not know.
 fn completed_meta(state: &State) -> Meta {
-    let mut meta = state.meta.clone();
+    let mut meta = state.meta();
     meta.settings.complete();
     if let Some((_, next)) = &mut meta.settings_next {
         next.complete();
@@ -185,7 +186,7 @@ fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
         value("balance of the wallet", &recorded_holding.wallet.0, &derived_holding.wallet.0)?;
     }
 
-    fields("wallet", &recorded.wallets.get(&key), &derived.wallets.get(&key))?;
+    fields("wallet", &recorded.ledger.wallets.get(&key), &derived.ledger.wallets.get(&key))?;
     let (Some(recorded), Some(derived)) = (recorded.members.get(&key), derived.members.get(&key)) else {
         return Ok(());
     };

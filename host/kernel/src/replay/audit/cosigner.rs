@@ -121,7 +121,7 @@ impl Cosigner {
         checkpoint: Option<Checkpoint>,
         accepted: RoundId,
     ) -> Result<Self, Stop> {
-        let is_ahead = |statement: &Statement| statement.cluster == cluster && statement.round > state.meta.settled;
+        let is_ahead = |statement: &Statement| statement.cluster == cluster && statement.round > state.rounds.settled;
         let checkpoint = checkpoint.filter(|checkpoint| checkpoint.statement.cluster == cluster);
         let checked = checkpoint.as_ref().map_or(RoundId(0), |checkpoint| checkpoint.statement.round);
 
@@ -129,7 +129,7 @@ impl Cosigner {
             // Without a checkpoint, the validator has only the sealed statement to compare with.
             (None, sealed) => sealed.map(|sealed| sealed.statement),
             // The operator has accepted a round after both the checkpoint and the super's state.
-            (Some(_), _) if accepted > checked.max(state.meta.settled) => None,
+            (Some(_), _) if accepted > checked.max(state.rounds.settled) => None,
             // The normal case: the log leads from the super's state to the checkpoint.
             (Some(own), _) if is_ahead(&own.statement) => Some(own.statement.clone()),
             // The state is too late for the checkpoint, but validators of the checkpoint signed a later statement.
@@ -137,7 +137,7 @@ impl Cosigner {
             (Some(_), _) => return Err(Stop::Gap { checked }),
         };
 
-        let payouts = state.payouts.len();
+        let payouts = state.ledger.payouts.len();
         let mut auditor = Auditor::new(state);
         let anchored = anchor.as_ref().map_or(RoundId(0), |anchor| anchor.round);
         auditor.trusted_until = auditor.trusted_until.max(anchored).max(accepted);
@@ -174,20 +174,20 @@ impl Cosigner {
     /// # Errors
     /// [`Stop`]. Checkpoint and statements of earlier rounds stay valid.
     pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<(), Stop> {
-        let before = self.state().meta.settled;
+        let before = self.state().rounds.settled;
         self.auditor.apply(index, command, policies)?;
-        let round = self.state().meta.settled;
+        let round = self.state().rounds.settled;
         if round == before {
             return Ok(());
         }
 
-        let payouts = self.state().payouts.len();
+        let payouts = self.state().ledger.payouts.len();
         let has_new_payout = payouts != self.payouts;
         self.payouts = payouts;
 
         self.check_anchor(index)?;
         let has_checked_round = self.anchor.is_none() && round > self.auditor.trusted_until;
-        if has_checked_round && self.state().meta.cluster == self.cluster {
+        if has_checked_round && self.state().group.cluster == self.cluster {
             self.note_checked_round(round, has_new_payout);
         }
         Ok(())
@@ -204,7 +204,8 @@ impl Cosigner {
             self.checkpoint.as_ref().is_none_or(|own| round.since(own.statement.round) >= CHECKPOINT_ROUNDS);
         if due.is_some() || has_new_payout || is_checkpoint_old {
             let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
-            self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
+            self.checkpoint =
+                Some(Checkpoint { statement, validators: state.records.validators.keys().into_iter().collect() });
         }
 
         self.statements.extend(due.cloned());
@@ -214,7 +215,7 @@ impl Cosigner {
     /// Compares the state with the anchor and removes the anchor, if the command at `index` has settled its round.
     fn check_anchor(&mut self, index: LogIndex) -> Result<(), Stop> {
         let state = self.auditor.state();
-        let round = state.meta.settled;
+        let round = state.rounds.settled;
         let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) else { return Ok(()) };
 
         compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {

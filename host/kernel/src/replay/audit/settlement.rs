@@ -28,15 +28,19 @@ pub(super) struct Base {
 
 impl Base {
     pub(super) fn of(state: &State) -> Self {
-        let meta = &state.meta;
-        let queue = state.queue.clone();
-        Self { round: meta.settled, queue, seats: meta.seats.clone(), holdings_digest: meta.holdings_digest }
+        let queue = state.members.queue.clone();
+        Self {
+            round: state.rounds.settled,
+            queue,
+            seats: state.group.seats.clone(),
+            holdings_digest: state.ledger.holdings_digest,
+        }
     }
 
     /// A snapshot can be later than its settlement, so supers may have been removed in between.
     pub(super) fn of_snapshot(state: &State) -> Self {
         let mut base = Self::of(state);
-        base.seats.extend_from_slice(&state.meta.removed_seats);
+        base.seats.extend_from_slice(&state.group.removed_seats);
         base
     }
 }
@@ -53,11 +57,11 @@ pub(super) fn check(
     policies: &mut dyn Policies,
     totals: &mut Totals,
 ) -> Result<Option<UncheckedReason>, Box<Difference>> {
-    value("log index of the policies' input", &settle.state_index, &state.meta.applied)?;
+    value("log index of the policies' input", &settle.state_index, &state.group.applied)?;
     check_report_with_any_base(state, bases, settle)?;
 
     for seat in &settle.report.seats {
-        let is_missing = !seat.reported && state.meta.seats.iter().any(|row| row.seat == seat.seat);
+        let is_missing = !seat.reported && state.group.seats.iter().any(|row| row.seat == seat.seat);
         totals.missing_reports += u64::from(is_missing);
     }
     totals.reports += settle.partials.len() as u64;
@@ -73,7 +77,7 @@ fn check_report_with_any_base(state: &State, bases: &VecDeque<Base>, settle: &Se
     let candidates = bases.iter().filter(|base| named_base.is_none_or(|named| named == base.round));
     // One base that fits is enough. If none fits, the difference from the last one is reported.
     let any_fits = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
-    any_fits.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named_base), state.meta.settled)))
+    any_fits.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named_base), state.rounds.settled)))
 }
 
 fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
@@ -81,7 +85,7 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
     let mut partials: Vec<PartialReport> = Vec::new();
     for signed in &settle.partials {
         let signer = &signed.signer;
-        let partial = merge::check_signer(signed, &base.seats, &state.meta.cluster)
+        let partial = merge::check_signer(signed, &base.seats, &state.group.cluster)
             .map_err(|why| invalid_report(signer, &why))?;
         if partial.open != open {
             return Err(invalid_report(signer, &"it belongs to another round, term or base"));
@@ -104,7 +108,7 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
     if allows_legacy_merge && first_merge::merge(state, &open, &base.queue, partials) == settle.report {
         return Ok(());
     }
-    compare_reports(&settle.report, &derived, &state.queue)
+    compare_reports(&settle.report, &derived, &state.members.queue)
 }
 
 fn invalid_report(signer: &NodeId, why: &dyn ToString) -> Box<Difference> {
@@ -171,7 +175,7 @@ fn check_decisions(
     let reward = calls.prepare(Slot::Reward, &settle.reward, &inputs, policies)?;
     let (derived, _) = inputs.run(ban.as_deref(), reward.as_deref(), &settle.engine);
 
-    let node = |at: usize| state.queue.get(at);
+    let node = |at: usize| state.members.queue.get(at);
     if let Some((recorded, derived)) = calls.answers(Slot::Ban, &settle.ban, &derived.ban)? {
         if recorded.standing != derived.standing {
             let recorded_names = standing_names(&recorded.standing);
@@ -290,9 +294,9 @@ fn compare_memory(state: &State, slot: Slot, recorded: &[u8], derived: &[u8]) ->
 
     let subject = format!("change of the {slot} policy's memory");
     let row_bytes = state.active(slot).map_or(0, |(_, row)| row.description.memory_bytes as usize);
-    let bytes = row_bytes * state.queue.len();
+    let bytes = row_bytes * state.members.queue.len();
     let (Some(recorded), Some(derived)) = (inflate_delta(recorded, bytes), inflate_delta(derived, bytes)) else {
         return Err(Difference::new(&subject, "malformed data", "valid data"));
     };
-    column(&subject, &recorded, &derived, |at| state.queue.get(at.checked_div(row_bytes)?))
+    column(&subject, &recorded, &derived, |at| state.members.queue.get(at.checked_div(row_bytes)?))
 }

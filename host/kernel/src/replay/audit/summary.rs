@@ -117,14 +117,14 @@ impl Summary {
     pub fn new(start: &State) -> Self {
         let balances = start.members.values().map(|member| (member.profile.summary().number, member.hot.earned));
         let underived: BTreeMap<_, _> = balances.collect();
-        let wallets = start.wallets.values().map(|wallet| wallet.balance);
+        let wallets = start.ledger.wallets.values().map(|wallet| wallet.balance);
         let opening = underived.values().copied().chain(wallets).fold(Points::ZERO, Points::plus);
 
         Self {
-            from_ms: start.meta.stamp_ms,
+            from_ms: start.clock.stamp_ms,
             flows: PointFlows { opening, ..PointFlows::default() },
             underived,
-            paid_until_ms: start.payouts.values().next_back().map_or(0, Payout::end_ms),
+            paid_until_ms: start.ledger.payouts.values().next_back().map_or(0, Payout::end_ms),
             starts_with_creation: !start.is_created(),
             ..Self::default()
         }
@@ -145,19 +145,19 @@ impl Summary {
     /// `state` is the one after the command. `is_derived` says whether the audit has run the policies of a settlement.
     pub fn add(&mut self, command: &Command, outcome: &Outcome, state: &State, is_derived: bool) {
         if self.from_ms == 0 {
-            self.from_ms = state.meta.stamp_ms;
+            self.from_ms = state.clock.stamp_ms;
         }
         if matches!(command, Command::Restore(_)) && outcome.reply.is_ok() {
             self.begin_restore(state);
         }
 
         if matches!(command, Command::ValidatorAhead(_)) && outcome.reply == Ok(Reply::Changed { count: 1 }) {
-            self.missing_rounds_ms.push(state.meta.stamp_ms);
+            self.missing_rounds_ms.push(state.clock.stamp_ms);
         }
 
         let is_recovery = matches!(command.operation(), Some(Operation::Recover(_)));
         if is_recovery || matches!(command, Command::Restore(_)) {
-            self.add_losses(outcome, state);
+            self.add_losses(state);
         }
 
         // If the command closes a payout, its lines of the ledger are the rows of that payout.
@@ -173,7 +173,7 @@ impl Summary {
         }
 
         let closes_payout = outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..)));
-        if closes_payout && let Some(payout) = state.payouts.values().next_back() {
+        if closes_payout && let Some(payout) = state.ledger.payouts.values().next_back() {
             self.add_payout(payout, closing, is_recovery);
         }
     }
@@ -192,9 +192,9 @@ impl Summary {
 
     /// Restores below feature level 6 have no report.
     fn begin_restore(&mut self, state: &State) {
-        let backup_ms = state.unconfirmed_restore().map_or(state.meta.settled_ms, |report| report.backup_ms);
-        let round = state.meta.settled;
-        let restored_ms = state.meta.stamp_ms;
+        let backup_ms = state.unconfirmed_restore().map_or(state.rounds.settled_ms, |report| report.backup_ms);
+        let round = state.rounds.settled;
+        let restored_ms = state.clock.stamp_ms;
         self.restores.push(RestoreSummary {
             round,
             backup_ms,
@@ -204,18 +204,14 @@ impl Summary {
         });
     }
 
-    fn add_losses(&mut self, outcome: &Outcome, state: &State) {
+    fn add_losses(&mut self, state: &State) {
         let (Some(restore), Some(report)) = (self.restores.last_mut(), state.unconfirmed_restore()) else { return };
         restore.recovered_until_ms = report.recovered_until_ms;
         restore.lost.extend(report.findings.iter().filter(|it| !it.is_applied).map(|it| (it.subject, it.count)));
 
-        for write in &outcome.writes {
-            if let RowWrite::Attachment(_, Some(row)) = write
-                && let Attachment::Differences(list) = &**row
-            {
-                for difference in list.iter().filter(|it| !it.is_applied) {
-                    *restore.lost.entry(difference.subject).or_default() += 1;
-                }
+        if let Some(Attachment::Differences(list)) = state.attachments.get(&state.group.applied).map(|row| &**row) {
+            for difference in list.iter().filter(|it| !it.is_applied) {
+                *restore.lost.entry(difference.subject).or_default() += 1;
             }
         }
     }

@@ -86,7 +86,7 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_a
     assert_eq!((totals.rounds, totals.faults, totals.missing_reports), (11, 1, 1));
     for (_, state) in &cluster.log {
         let totals = cluster.audit_with(&mut Auditor::new(state.clone()), true).unwrap();
-        assert_eq!(totals.rounds, 10_u64.saturating_sub(state.meta.settled.0));
+        assert_eq!(totals.rounds, 10_u64.saturating_sub(state.rounds.settled.0));
     }
 }
 
@@ -258,7 +258,7 @@ fn the_states_of_the_last_two_statements_give_their_trees() {
 
     for round in 4..=9 {
         let (_, state) = cluster.settlement(round).unwrap();
-        let kept = states.get(state.meta.applied).map(|kept| StatementTree::of(&kept).statement);
+        let kept = states.get(state.group.applied).map(|kept| StatementTree::of(&kept).statement);
         assert_eq!(kept, [6, 8].contains(&round).then(|| StatementTree::of(state).statement), "{round}");
     }
 }
@@ -291,7 +291,7 @@ fn a_validator_signs_nothing_after_a_lie_until_its_operator_accepts_the_round() 
     cluster.settle(settle);
     cluster.rounds(3, "ssss");
 
-    let id = &cluster.state.meta.cluster;
+    let id = &cluster.state.group.cluster;
     let mut cosigner = Cosigner::start(id.clone(), State::default(), None, None, RoundId(0)).unwrap();
     assert_eq!(difference(cluster.cosign(&mut cosigner)).node, Some(node("b")));
     assert_eq!(cosigner.statements().map(|statement| statement.round.0).collect::<Vec<_>>(), [2]);
@@ -312,7 +312,7 @@ fn a_validator_signs_nothing_after_a_lie_until_its_operator_accepts_the_round() 
 #[test]
 fn a_validator_continues_from_its_checkpoint_or_from_a_statement_of_known_validators() {
     let mut cluster = Cluster::new();
-    let id = cluster.state.meta.cluster.clone();
+    let id = cluster.state.group.cluster.clone();
     let mut cosigner = Cosigner::start(id.clone(), State::default(), None, None, RoundId(0)).unwrap();
     cluster.cosign(&mut cosigner).unwrap();
     cluster.rounds(4, "ssss");

@@ -14,8 +14,10 @@ impl Auditor {
         policies: &mut dyn Policies,
     ) -> Result<Option<Box<Difference>>, Stop> {
         let state = &self.state;
-        let round = self.state.meta.settled.next();
-        let (Some(batch), Some(contents)) = (state.batches.get(&seal.batch), state.contents.get(&seal.batch)) else {
+        let round = self.state.rounds.settled.next();
+        let (Some(batch), Some(contents)) =
+            (state.records.batches.get(&seal.batch), state.records.contents.get(&seal.batch))
+        else {
             return Ok(None);
         };
         let Some(row) = state.policies.get(&batch.policy) else { return Ok(None) };

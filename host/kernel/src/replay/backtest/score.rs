@@ -282,7 +282,7 @@ impl Score {
 
         self.add_sample(sample);
         self.add_totals(record);
-        self.longest_suspect_run = self.longest_suspect_run.max(state.meta.suspect_rounds);
+        self.longest_suspect_run = self.longest_suspect_run.max(state.rounds.suspect_rounds);
     }
 
     fn add_move(&mut self, state: &State, moved: &Move) {
@@ -306,10 +306,9 @@ impl Score {
 
     /// Adds the time of the last settled round to each member. Returns the round's sample, without points.
     fn add_members(&mut self, state: &State, sighting: impl Fn(&NodeId) -> Sighting) -> Sample {
-        let meta = &state.meta;
-        let round = meta.settled;
-        let now_ms = meta.settled_ms;
-        let interval_ms = meta.settings.interval_ms;
+        let round = state.rounds.settled;
+        let now_ms = state.rounds.settled_ms;
+        let interval_ms = state.settings.active.interval_ms;
 
         let mut up = 0;
         let mut is_observed = false;
@@ -363,7 +362,7 @@ impl Score {
         }
 
         let up = is_observed.then_some(up);
-        Sample { round, now_ms, up, excluded, excluded_up, points: Points::ZERO, suspect: meta.suspect }
+        Sample { round, now_ms, up, excluded, excluded_up, points: Points::ZERO, suspect: state.rounds.suspect }
     }
 
     fn add_sample(&mut self, mut sample: Sample) {

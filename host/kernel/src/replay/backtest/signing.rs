@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::model::policies::{Fault, FaultKind, Policy, Tariff};
 use crate::model::records::review::{evaluate_batch, verdicts};
 use crate::model::records::{Batch, BatchContents, RecordFault, Review, Verdict};
-use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RoundId, RowWrite, State};
+use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RoundId, State};
 
 /// Maximum number of changed records that a score lists.
 const MAX_EXAMPLES: usize = 1_000;
@@ -39,14 +39,15 @@ impl PastBatch {
         command: &Command,
     ) -> Result<Option<Self>, NeedsMembers> {
         if let Command::Settle(settle) = command {
-            if settle.round != state.meta.settled.next() || settle.round > last_round {
+            if settle.round != state.rounds.settled.next() || settle.round > last_round {
                 return Err(NeedsMembers);
             }
             state.settle_without_members(settle, &mut Effects::new(index, Mode::Replayed));
             return Ok(None);
         }
 
-        state.meta.tariff = Tariff { record_fee: 0, record_fee_kib: 0, ..state.meta.tariff };
+        let free = Tariff { record_fee: 0, record_fee_kib: 0, ..state.policies.tariff };
+        state.policies.set_tariff(free, state.policies.tariff_policy);
         let (batch, is_accepted) = Self::apply(state, index, command);
         if matches!(command, Command::Seal(_)) && !is_accepted { Err(NeedsMembers) } else { Ok(batch) }
     }
@@ -59,20 +60,19 @@ impl PastBatch {
     /// Also returns whether the command was accepted.
     fn apply(state: &mut State, index: LogIndex, command: &Command) -> (Option<Self>, bool) {
         // History from below feature level 8 has no facts about authors, so the backtest derives them.
-        for batch in state.record_index.pending.clone() {
-            state.complete_author_facts(batch, &mut Effects::default());
+        for batch in state.records.index.pending.clone() {
+            state.complete_author_facts(batch);
         }
 
         // A seal removes its records from the state, so they are copied first.
         let sealed_number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
-        let contents = sealed_number.and_then(|number| state.contents.get(&number).cloned());
+        let contents = sealed_number.and_then(|number| state.records.contents.get(&number).cloned());
         let outcome = state.replay(index, command);
 
-        let past = outcome.writes.into_iter().find_map(|write| {
-            let RowWrite::Batch(number, batch) = write else { return None };
-            let batch = batch.filter(|_| Some(number) == sealed_number)?;
-            Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents.clone()? })
-        });
+        let batch = sealed_number.and_then(|number| state.records.batches.get(&number)).cloned();
+        let past = batch
+            .zip(contents)
+            .and_then(|(batch, contents)| Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents }));
         (past, outcome.reply.is_ok())
     }
 

@@ -161,7 +161,7 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
                 SimulatedRound { down: down.map(node).into_iter().collect(), causes, ..SimulatedRound::default() };
             let command = Command::Settle(Box::new(world.settlement(&round)));
             world.apply(command.clone());
-            recording.replay(world.state.meta.applied, command)
+            recording.replay(world.state.group.applied, command)
         });
     (start, steps.into())
 }

@@ -128,7 +128,8 @@ impl TraceCluster {
         this.read_round(first);
         // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
         this.state.update_queue(RoundId(0), &mut Effects::default());
-        this.state.meta.joins = 0;
+        let joins = this.state.members.joins.cast_signed();
+        this.state.members.count_join(-joins);
         this.report = Some(this.next_report());
         this
     }
@@ -167,12 +168,13 @@ impl TraceCluster {
         self.report = following.map(|_| self.next_report());
     }
 
-    const fn next_index(&self) -> LogIndex {
-        LogIndex(self.state.meta.applied.0 + 1)
+    fn next_index(&self) -> LogIndex {
+        LogIndex(self.state.group.applied.0 + 1)
     }
 
     fn apply(&mut self, command: &Command) {
-        self.state.apply_in(Mode::Simulated, self.next_index(), command);
+        let effects = Effects::new(self.next_index(), Mode::Simulated);
+        self.state.execute(effects, command);
     }
 
     /// Reads a round of the trace. Nodes that are up in it join, unless they are in the queue or banned.
@@ -196,7 +198,7 @@ impl TraceCluster {
                 ip: Ip::V4([127, 0, 0, 1]),
                 port: 1,
                 rest: None,
-                now_ms: self.state.meta.stamp_ms,
+                now_ms: self.state.clock.stamp_ms,
                 service: None,
                 invitation: None,
             }));
@@ -213,9 +215,9 @@ impl TraceCluster {
     }
 
     fn joining_nodes(&self) -> Vec<NodeId> {
-        let settled = self.state.meta.settled;
+        let settled = self.state.rounds.settled;
         // The queue is sorted by key, and so by position. One pass over it therefore finds all queued nodes.
-        let mut queued = self.state.queue.iter().map(position).peekable();
+        let mut queued = self.state.members.queue.iter().map(position).peekable();
         let mut joining = Vec::new();
         for (at, presence) in self.observed.iter().enumerate() {
             let is_queued = queued.next_if_eq(&at).is_some();
@@ -234,11 +236,11 @@ impl TraceCluster {
 
     fn next_report(&self) -> Report {
         let state = &self.state;
-        let settled = self.state.meta.settled;
-        let mut return_requests = Bits::zeros(state.queue.len());
-        let mut codes = Vec::with_capacity(state.queue.len());
-        let mut data = Vec::with_capacity(state.queue.len());
-        let mut readings = ReadingColumns::missing(state.reading_names(), state.queue.len());
+        let settled = self.state.rounds.settled;
+        let mut return_requests = Bits::zeros(state.members.queue.len());
+        let mut codes = Vec::with_capacity(state.members.queue.len());
+        let mut data = Vec::with_capacity(state.members.queue.len());
+        let mut readings = ReadingColumns::missing(state.reading_names(), state.members.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
             let presence = presence_of(&self.observed, node);
             codes.push(presence.code());
@@ -256,7 +258,7 @@ impl TraceCluster {
         let seat = SeatReport::flawless(column(&codes, presence::UP, rtt_code(1)));
         let mut report = Report {
             round: settled.next(),
-            term: state.meta.term,
+            term: state.group.term,
             facts: column(&codes, presence::DOWN, fact::MISSED),
             pinged: codes.iter().map(|code| u8::from(*code != presence::UNKNOWN)).collect(),
             answered: codes.iter().map(|code| u8::from(*code == presence::UP)).collect(),

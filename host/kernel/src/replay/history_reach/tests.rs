@@ -119,14 +119,15 @@ fn paid_on(days: &[u64], today: u64) -> State {
         let index = LogIndex(u64::from(number));
         let round = RoundId(day * DAY);
         let time_ms = day * DAY_MS;
-        state.payouts.insert(number, Payout { number, index, round, time_ms, ..(*payout).clone() });
+        state.ledger.for_test().payouts.insert(number, Payout { number, index, round, time_ms, ..(*payout).clone() });
     }
-    (state.meta.settled, state.meta.settings.interval_ms) = (RoundId(today * DAY), INTERVAL_MS);
+    (state.rounds.for_test().settled, state.settings.for_test().active.interval_ms) =
+        (RoundId(today * DAY), INTERVAL_MS);
     state
 }
 
 fn period_days(state: &State) -> Option<u64> {
-    HistoryDemand::of(state).payout_rounds.map(|rounds| rounds * state.meta.settings.interval_ms / DAY_MS)
+    HistoryDemand::of(state).payout_rounds.map(|rounds| rounds * state.settings.active.interval_ms / DAY_MS)
 }
 
 #[test]
@@ -149,22 +150,22 @@ fn the_payout_period_is_the_longer_of_the_usual_and_the_open_one() {
 fn a_month_is_assumed_before_the_first_payout_if_most_members_have_an_address() {
     let mut state = paid_on(&[], 500);
     assert_eq!(period_days(&state), None, "one of two members has an address");
-    state.members.remove(&id(2));
+    state.members.for_test().by_key.remove(&id(2));
     assert_eq!(period_days(&state), Some(31));
 }
 
 #[test]
 fn a_jump_of_the_clock_and_longer_rounds_do_not_change_the_payout_period() {
     let mut state = paid_on(&[7, 14], 14);
-    state.payouts.get_mut(&2).unwrap().time_ms += 3_650 * DAY_MS;
+    state.ledger.for_test().payouts.get_mut(&2).unwrap().time_ms += 3_650 * DAY_MS;
     assert_eq!(period_days(&state), Some(7), "the clock jumped before the second payout");
 
-    state.payouts.get_mut(&1).unwrap().time_ms += 3_660 * DAY_MS;
-    state.payouts.get_mut(&2).unwrap().time_ms = 14 * DAY_MS;
+    state.ledger.for_test().payouts.get_mut(&1).unwrap().time_ms += 3_660 * DAY_MS;
+    state.ledger.for_test().payouts.get_mut(&2).unwrap().time_ms = 14 * DAY_MS;
     let rewind = Rewind { index: LogIndex(2), from_ms: 3_667 * DAY_MS, to_ms: 7 * DAY_MS };
-    state.meta.time.get_or_insert_default().rewinds.push(rewind);
+    state.clock.for_test().corrections.get_or_insert_default().rewinds.push(rewind);
     assert_eq!(period_days(&state), Some(7), "the time was set back after the first payout");
 
-    state.meta.settings.interval_ms *= 6;
+    state.settings.for_test().active.interval_ms *= 6;
     assert_eq!(period_days(&state), Some(7));
 }

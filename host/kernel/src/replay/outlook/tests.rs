@@ -59,7 +59,7 @@ fn cluster_with(settings: Settings, ban: u8, strikes_per_miss: u16) -> (World, C
 
 fn settle(world: &mut World, policy: &Counter, down: &[&str], causes: u8) {
     let round = SimulatedRound { down: down.iter().map(|name| node(name)).collect(), causes, ..Default::default() };
-    world.now_ms += world.state.meta.settings.interval_ms;
+    world.now_ms += world.state.settings.active.interval_ms;
     let inputs = DecisionInputs::gather(&world.state, world.settlement(&round).report, Vec::new(), world.now_ms);
     world.apply(Command::Settle(Box::new(inputs.run(Some(policy), None, "test").0))).reply.unwrap();
 }
@@ -128,7 +128,7 @@ fn rounds_and_time_are_limited_and_a_score_is_not_called_misses() {
 fn planned_maintenance_postpones_the_thresholds_by_its_rounds() {
     let (world, policy) = cluster(5, 1);
     let mut projection = Projection::gather(&world.state, |other, _| *other == node("A")).unwrap();
-    let now_ms = world.state.meta.settled_ms;
+    let now_ms = world.state.rounds.settled_ms;
     let owner = projection.state.members.get_mut(&node("A")).unwrap().profile.owner.get_or_insert_default();
     owner.windows = vec![Window { start_ms: now_ms + 25_000, end_ms: now_ms + 45_000 }];
     let outlook = &projection.run(&policy, || true)[&node("A")];
@@ -177,19 +177,19 @@ fn members_that_stay_up_repeat_their_readings() {
     use crate::model::members::readings::MISSING;
 
     let (mut world, _) = cluster(5, 1);
-    let away = *world.state.queue.first().unwrap();
+    let away = *world.state.members.queue.first().unwrap();
     let gather = |state: &State| Projection::gather(state, |other, _| *other == away).unwrap();
     assert!(!gather(&world.state).needs_readings());
 
     let (policy, row) = world.state.active(Slot::Ban).unwrap();
     let mut row = row.clone();
     row.description.extra = vec!["reading.temp".into()];
-    world.state.policies.insert(policy, row);
+    world.state.policies.for_test().by_digest.insert(policy, row);
     let mut projection = gather(&world.state);
     assert!(projection.needs_readings());
 
     // The third member was not in the last round.
     let readings = ReadingColumns(vec![ReadingColumn { name: "temp".into(), values: vec![1, 2] }]);
-    projection.repeat_readings(readings, world.state.queue.iter().copied().take(2).collect());
+    projection.repeat_readings(readings, world.state.members.queue.iter().copied().take(2).collect());
     assert_eq!(projection.next_report().readings.column("temp").unwrap(), [MISSING, 2, MISSING]);
 }

@@ -72,20 +72,20 @@ fn fates_if_reverted(state: &State, unchanged: &State, next: &Settings, key: &st
 /// The state after the first round with these settings, if nothing is observed or decided until then.
 fn run(state: &State, settings: &Settings) -> State {
     let mut copy = state.clone();
-    let effects = &mut Effects::new(state.meta.applied, Mode::Simulated);
+    let effects = &mut Effects::new(state.group.applied, Mode::Simulated);
     // A signed request delays a removal by at most a day, so the comparison looks past its expiry.
-    copy.meta.stamp_ms = copy.meta.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS);
-    copy.meta.settings_next = Some((RoundId(0), settings.clone()));
+    copy.clock.jump_to(state.clock.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS));
+    copy.settings.schedule(RoundId(0), settings.clone());
 
     for _ in 0..2 {
-        copy.meta.settled = copy.meta.settled.next();
+        copy.rounds.skip_to(copy.rounds.settled.next(), copy.rounds.settled_ms);
         // One settlement removes only a part of many members.
         let mut before = usize::MAX;
         while copy.members.len() < before {
             before = copy.members.len();
-            copy.update_queue(copy.meta.settled, effects);
+            copy.update_queue(copy.rounds.settled, effects);
         }
-        copy.activate_scheduled_settings(copy.meta.settled.next(), effects);
+        copy.activate_scheduled_settings(copy.rounds.settled.next());
     }
     copy
 }
@@ -93,9 +93,8 @@ fn run(state: &State, settings: &Settings) -> State {
 fn fates(unchanged: &State, changed: &State) -> Fates {
     // A ban that keeps its length in time is unchanged. The new settings apply from the second of the two rounds on.
     let unchanged = &mut unchanged.clone();
-    let first_round = RoundId(unchanged.meta.settled.0 - 1);
-    let effects = &mut Effects::new(unchanged.meta.applied, Mode::Simulated);
-    unchanged.keep_ban_lengths(first_round, changed.meta.settings.interval_ms, effects);
+    let first_round = RoundId(unchanged.rounds.settled.0 - 1);
+    unchanged.keep_ban_lengths(first_round, changed.settings.active.interval_ms);
 
     let mut all = Fates::new();
     for (node, old) in unchanged.members.iter() {

@@ -16,13 +16,13 @@ impl State {
 
     /// Estimated start of a round, if the rounds after the current one take `interval_ms`.
     fn round_start_with(&self, round: RoundId, interval_ms: u64) -> u64 {
-        let current = self.meta.settled.next();
+        let current = self.rounds.settled.next();
         if round <= current {
-            return self.meta.settled_ms;
+            return self.rounds.settled_ms;
         }
 
         // A shorter interval ends the current round early.
-        let current_end_ms = self.round_end_ms(current).min(self.meta.stamp_ms.saturating_add(interval_ms));
+        let current_end_ms = self.round_end_ms(current).min(self.clock.stamp_ms.saturating_add(interval_ms));
         current_end_ms.saturating_add(round.since(current.next()).saturating_mul(interval_ms))
     }
 }
@@ -43,7 +43,7 @@ impl Preview<'_> {
     }
 
     fn describe_pay(&self) -> String {
-        let usage = self.state.meta.policy_usage.filter(|_| self.state.pays_points());
+        let usage = self.state.policies.usage.filter(|_| self.state.pays_points());
         let points = usage.map_or(1, |usage| usage.points);
         let per_day = |interval_ms: u64| u128::from(points) * DAY_MS / u128::from(interval_ms.max(1));
         let daily =
@@ -70,14 +70,14 @@ impl Preview<'_> {
     }
 
     fn describe_scheduled_versions(&self) -> Option<String> {
-        let (round, _) = self.state.meta.versions_next.as_ref()?;
+        let (round, _) = self.state.settings.versions_next.as_ref()?;
         Some(format!("The scheduled range of accepted versions {}.", self.describe_start(*round)))
     }
 
     fn describe_start(&self, round: RoundId) -> String {
         let date = |interval_ms| {
             let start_ms = self.state.round_start_with(round, interval_ms);
-            let wait_ms = start_ms.saturating_sub(self.state.meta.stamp_ms);
+            let wait_ms = start_ms.saturating_sub(self.state.clock.stamp_ms);
             format!("{} (in {})", format_utc(start_ms), format_duration(wait_ms))
         };
 

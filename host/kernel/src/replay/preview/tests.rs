@@ -80,7 +80,7 @@ fn a_harmless_change_has_no_effects() {
 #[test]
 fn a_fuel_limit_is_compared_with_the_last_usage() {
     let mut world = cluster();
-    world.state.meta.policy_usage.as_mut().unwrap().ban_fuel = 5_000_000;
+    world.state.policies.for_test().usage.as_mut().unwrap().ban_fuel = 5_000_000;
     let (affected, text) = effects(&world, "policy_limits.fuel_base", "1000000");
     assert_eq!(affected, [("policy_limits.fuel_base", 5)]);
     assert!(text.contains("The ban policy last used 5000000 units of fuel, and this limit allows 1100000"), "{text}");
@@ -122,18 +122,18 @@ fn a_new_length_of_rounds_shows_the_dates_of_scheduled_changes() {
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
 
     // Both changes wait for the notice, which ends in a day.
-    let round = world.state.meta.settled.plus(8_641);
+    let round = world.state.rounds.settled.plus(8_641);
     world.stage("flat:5", true).reply.unwrap();
     world.operate("", Operation::Activate { slot: Slot::Reward, policy: policy("flat:5"), round: None }).reply.unwrap();
     world.operate("", Operation::ChangeSettings(change("cluster.accept_versions", ">=0.2, <0.3"))).reply.unwrap();
-    let old_ms = world.state.meta.settled_ms + DAY_MS;
+    let old_ms = world.state.rounds.settled_ms + DAY_MS;
     assert_eq!(world.state.round_start_ms(round), old_ms);
 
     // A longer interval does not extend the current round of 10 s.
     for (interval, wait_ms, wait, notice) in
         [("5000", DAY_MS / 2, "12 h", "12 h 5 s"), ("20000", 2 * DAY_MS - 10_000, "1 d 23 h", "2 d 20 s")]
     {
-        let new_ms = world.state.meta.settled_ms + wait_ms;
+        let new_ms = world.state.rounds.settled_ms + wait_ms;
         let new = format_utc(new_ms);
         let old = format_utc(old_ms);
         let dates =
@@ -253,7 +253,7 @@ fn an_invalid_change_is_refused_and_leaves_the_state_unchanged() {
 #[test]
 fn the_time_until_a_change_applies_is_computed() {
     let mut world = cluster();
-    let settled = world.state.meta.settled;
+    let settled = world.state.rounds.settled;
     let now_ms = world.now_ms;
     let applies = |world: &World, round| world.state.applies_in_ms(RoundId(settled.0 + round), now_ms + 4_000);
     assert_eq!([1, 2, 3].map(|round| applies(&world, round)), [0, 6_000, 16_000]);
@@ -264,12 +264,12 @@ fn the_time_until_a_change_applies_is_computed() {
 #[test]
 fn the_loss_of_a_reading_that_a_policy_reads_is_an_effect() {
     let mut world = cluster();
-    world.state.meta.settings.set("readings.names", "temp,wind").unwrap();
+    world.state.settings.for_test().active.set("readings.names", "temp,wind").unwrap();
     let (policy, row) = world.state.active(Slot::Reward).unwrap();
     let mut row = row.clone();
     row.description.extra = vec!["reading.temp".into(), "reading.rain".into()];
     assert_eq!(world.state.unkept_readings(&row.description), ["rain"]);
-    world.state.policies.insert(policy, row);
+    world.state.policies.for_test().by_digest.insert(policy, row);
 
     let effects = |names| world.state.preview_settings(&change("readings.names", names)).unwrap();
     assert_eq!(effects("temp"), []);

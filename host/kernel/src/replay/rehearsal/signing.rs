@@ -1,12 +1,10 @@
 //! Tries a staged signing policy on the latest signed records, so that a mistake shows before the activation. Later is
 //! too late: a refusal is final.
 
-use core::fmt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::State;
-use crate::base::format::pluralize;
 use crate::base::limits::AUTHOR_DAY_MS;
 use crate::model::policies::{Fault, Policy};
 use crate::model::records::review::review_checked;
@@ -91,14 +89,14 @@ fn sealed_codes(batch: &Batch) -> &[u16] {
 impl SigningRehearsal {
     /// The batches with the latest signed records, oldest first. `None` if the cluster has never signed a record.
     pub fn batches(state: &State) -> Option<Vec<Arc<Batch>>> {
-        if state.meta.records.signed == 0 {
+        if state.records.counters.signed == 0 {
             return None;
         }
 
         let mut batches = Vec::new();
         let mut records = 0;
         let mut bytes = 0;
-        for batch in state.batches.values().rev().filter(|batch| sealed_codes(batch).contains(&SIGNED)) {
+        for batch in state.records.batches.values().rev().filter(|batch| sealed_codes(batch).contains(&SIGNED)) {
             batches.push(Arc::clone(batch));
             records += sealed_codes(batch).iter().filter(|code| **code == SIGNED).count();
             bytes += batch.bytes;
@@ -168,35 +166,6 @@ fn refuses_most(policy: &dyn Policy, codes: &[u16], tried: usize) -> Option<Sign
         return None;
     }
     Some(SigningConcern::RefusesMost { refused, tried, commonest_reason: commonest.clone() })
-}
-
-impl fmt::Display for SigningConcern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let records = |tried: &usize| pluralize(tried, "recently signed record", "recently signed records");
-        match self {
-            Self::Fails { failed, tried, latest } => write!(
-                f,
-                "the policy would fail on {failed} of {}, such as {latest}. Validators refuse such records for good. \
-                 Correct the policy or its config before you activate it",
-                records(tried)
-            ),
-            Self::RefusesMost { refused, tried, commonest_reason } => write!(
-                f,
-                "the policy would refuse {refused} of {}, most often with \"{commonest_reason}\". A refusal is final. \
-                 Check the config; the command `pingward policy stage signing FILE --dry-run` shows the records",
-                records(tried)
-            ),
-            Self::NoVerdict(fault) => write!(
-                f,
-                "the policy gave no verdict on a recently signed record: {fault}. Validators have no time limit, but \
-                 records will be slow. Try it with the command `pingward policy stage signing FILE --dry-run`"
-            ),
-            Self::NoRecords => f.write_str(
-                "the policy was not rehearsed, because this super no longer has the latest signed records. Try it on \
-                 real records with `pingward policy test`",
-            ),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl ShadowedCluster {
         let shadow = Shadow::begin(world.state.clone(), slot, digest, &world.state.policies[&digest]);
         let policies =
             policies.iter().chain([&shadowed]).map(|name| (policy(name), NativePolicy::parse(name))).collect();
-        Self { index: world.state.meta.applied, world, shadow, policies }
+        Self { index: world.state.group.applied, world, shadow, policies }
     }
 
     fn apply(&mut self, command: Command) -> Option<RoundDifference> {
@@ -74,7 +74,7 @@ impl ShadowedCluster {
     }
 
     fn settle(&mut self, round: &SimulatedRound) -> RoundDifference {
-        self.world.now_ms += self.world.state.meta.settings.interval_ms;
+        self.world.now_ms += self.world.state.settings.active.interval_ms;
         let settle = self.world.settlement(round);
         self.apply(Command::Settle(Box::new(settle))).unwrap()
     }
@@ -130,7 +130,7 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
             members
         };
         assert_eq!(decided(&cluster.shadow.simulated), decided(&cluster.world.state));
-        assert_eq!(cluster.shadow.simulated.slots[1].memory, cluster.world.state.slots[1].memory);
+        assert_eq!(cluster.shadow.simulated.policies.slots[1].memory, cluster.world.state.policies.slots[1].memory);
         bans = cluster.shadow.tally.simulated.banned;
     }
 
@@ -146,7 +146,7 @@ fn a_shadow_does_not_change_any_byte_of_the_real_decisions() {
     let without = cluster.world.state.clone();
     let mut with = without.clone();
     let shadow = ShadowRun { policy: policy("lenient"), since: LogIndex(1), round: RoundId(1) };
-    with.slot_mut(Slot::Ban).row.shadow = Some(shadow);
+    with.policies.for_test().unmarked_slot(Slot::Ban).row.shadow = Some(shadow);
 
     let report =
         cluster.world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() }).report;
@@ -255,7 +255,7 @@ fn operator_decisions_about_the_slot_do_not_change_the_shadow() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
     cluster.operate(Operation::SetShadow { slot: Slot::Ban, policy: Some(policy("strikes:1,2,3,4")) });
     cluster.world.stage("tyrant:3", true);
-    cluster.index = cluster.world.state.meta.applied;
+    cluster.index = cluster.world.state.group.applied;
 
     // The shadow did not see the commands that staged the policy, so it starts again from the real state. The commands
     // below change only which policy is really active.
@@ -296,9 +296,9 @@ fn a_shadow_that_cannot_replay_a_round_says_where_it_has_stopped() {
         // Each state rejects a settlement for another round than its next one.
         let mut settle = cluster.world.settlement(&SimulatedRound::default());
         if is_real {
-            cluster.shadow.real.meta.settled = RoundId(0);
+            cluster.shadow.real.rounds.for_test().settled = RoundId(0);
         } else {
-            cluster.shadow.real.meta.settled = settle.round;
+            cluster.shadow.real.rounds.for_test().settled = settle.round;
             settle.round = settle.round.next();
             settle.report.round = settle.round;
         }
@@ -314,7 +314,7 @@ fn a_shadow_that_cannot_replay_a_round_says_where_it_has_stopped() {
 fn a_shadow_follows_an_activation_in_the_other_slot_that_its_own_state_rejects() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes", &[]);
     cluster.world.stage("all:3", true);
-    cluster.index = cluster.world.state.meta.applied;
+    cluster.index = cluster.world.state.group.applied;
     cluster.shadow.real = cluster.world.state.clone();
 
     // The simulation does not know this policy.
@@ -352,7 +352,7 @@ fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy(
 #[test]
 fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
     let world = ShadowedCluster::new(&["strikes"], "strikes:7,8,9,50", &[]).world;
-    let position = world.state.queue.binary_search(&node("A")).unwrap();
+    let position = world.state.members.queue.binary_search(&node("A")).unwrap();
     let with = |standing, until| {
         let mut state = world.state.clone();
         let hot = &mut state.members.get_mut(&node("A")).unwrap().hot;
@@ -399,7 +399,7 @@ fn a_timeout_and_an_acceptance_are_no_differences_of_the_active_policy() {
     cluster.round(&["A", "B"]);
     assert_eq!([cluster.standings("A").0, cluster.standings("B").0], [Standing::Suspended; 2]);
 
-    cluster.world.now_ms += cluster.world.state.meta.settings.interval_ms;
+    cluster.world.now_ms += cluster.world.state.settings.active.interval_ms;
     let mut settle = cluster.world.settlement(&SimulatedRound::default());
     settle.ban.answer = Answer::Fault(Fault::new(FaultKind::Deadline, "a busy super"));
     settle.reward.answer = Answer::Fault(Fault::new(FaultKind::Deadline, "a busy super"));
@@ -418,11 +418,11 @@ fn a_shadow_keeps_its_own_policy_and_follows_the_other_slot() {
     });
     let (state, own) = (&cluster.world.state, policy("lenient"));
     cluster.shadow = Shadow::begin(state.clone(), Slot::Ban, own, &state.policies[&own]);
-    cluster.index = state.meta.applied;
+    cluster.index = state.group.applied;
 
     let activation = Operation::ActivateAll { policies: vec![pay, ban], round: None, emergency: true };
     cluster.apply(testing::operate(activation, "", cluster.world.now_ms));
-    cluster.world.now_ms += cluster.world.state.meta.settings.interval_ms;
+    cluster.world.now_ms += cluster.world.state.settings.active.interval_ms;
     let settlement = cluster.world.settlement(&SimulatedRound::default());
     cluster.apply(Command::Settle(settlement.into()));
 

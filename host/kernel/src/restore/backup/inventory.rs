@@ -56,13 +56,13 @@ impl State {
     /// The records that a backup of this state must have.
     pub fn records_to_back_up(&self) -> DueRecords {
         let all_roots =
-            self.batches.values().filter_map(|batch| Some((batch.sequences(), batch.sealed.as_ref()?.root)));
+            self.records.batches.values().filter_map(|batch| Some((batch.sequences(), batch.sealed.as_ref()?.root)));
         let mut roots: Vec<_> = all_roots.rev().take(KNOWN_ROOTS).collect();
         roots.reverse();
 
         let sealed = self.sealed_records();
         let records = sealed.clone().without(&self.given_up_records());
-        DueRecords { records, genesis: self.meta.cluster.genesis, sealed, roots }
+        DueRecords { records, genesis: self.group.cluster.genesis, sealed, roots }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
 fn restored(backup: &World, genesis: u8, files: Option<&World>) -> World {
     let mut world = backup.clone();
     world.restore_backup(genesis, files);
-    world.now_ms = world.state.meta.stamp_ms;
+    world.now_ms = world.state.clock.stamp_ms;
     world.start_restored();
     world.operate("", Operation::ConfirmRestore).reply.unwrap();
     world
@@ -64,7 +64,8 @@ fn move_points(world: &mut World, random: &mut Random, number: usize) -> (u8, [i
             (key, [-points, points, 0])
         }
         1 => {
-            let until = CutOff::new(0, world.state.payouts.len() as u32, [(member.profile.number, Points(points))]);
+            let until =
+                CutOff::new(0, world.state.ledger.payouts.len() as u32, [(member.profile.number, Points(points))]);
             close_with(world, PayoutRequest { until: Some(until), ..PayoutRequest::new(&number.to_string(), 0) });
             (key, [-points, 0, points])
         }
@@ -133,7 +134,7 @@ fn different_payouts_of_one_name_both_count_and_points_that_both_paid_are_report
     close(&mut files, "march");
 
     let world = restored(&backup, 101, Some(&files));
-    assert!(world.state.payouts[&2].name.starts_with("march-"));
+    assert!(world.state.ledger.payouts[&2].name.starts_with("march-"));
     assert_eq!([earned(&world, 1), world.state.paid_points().0, spent_twice(&world)], [0, 45, 13]);
 
     for side in [&backup, &files, &restored(&backup, 103, Some(&files))] {

@@ -27,7 +27,7 @@ fn activate(world: &mut World, policy: &str) {
 fn restored(backup: &World, genesis: u8, files: Option<&World>) -> World {
     let mut world = backup.clone();
     world.restore_backup(genesis, files);
-    world.now_ms = world.state.meta.stamp_ms;
+    world.now_ms = world.state.clock.stamp_ms;
     world.start_restored();
     world
 }

@@ -104,7 +104,7 @@ fn a_restored_cluster_closes_no_payout_until_it_is_confirmed() {
     world.restore_backup(10, None);
     assert_eq!(world.findings(false), [(Subject::Restores, 1)]);
 
-    let term = Term(world.state.meta.term.0 + 1);
+    let term = Term(world.state.group.term.0 + 1);
     world.apply(Command::StartTerm(StartTerm { term, leader: node("new"), now_ms: 0 })).reply.unwrap();
     let redirect = Operation::Recover(Box::new(Recovery::Owner(id(1), None, PayoutAddress::parse("thief").ok())));
     assert_eq!(world.recover(redirect), Err(Rejection::AlreadyFounded), "only the restore itself recovers");
@@ -133,7 +133,7 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     let settings = [("cluster.admission", "invited"), ("payouts.hide_addresses", "true"), ("round.grace_rounds", "9")];
     let settings = settings.map(|(key, value)| SettingChange { key: key.into(), value: value.into() });
     later.operate("", Operation::ChangeSettings(settings.into())).reply.unwrap();
-    later.state.meta.approvers = Some(Approvers { version: 3, ..Approvers::default() });
+    later.state.approvals.for_test().approvers = Some(Approvers { version: 3, ..Approvers::default() });
 
     world.restore_backup(9, Some(&later));
     let state = &world.state;
@@ -205,7 +205,7 @@ fn decisions_about_members_are_applied_again_or_listed() {
     let [first, second, third, fourth] = [1, 2, 3, 4].map(|key| &world.state.members[&id(key)]);
     assert_eq!(first.windows(), later.state.members[&id(1)].windows());
     assert_eq!((first.profile.approved_endpoint(), fourth.profile.class), (endpoint.as_ref(), 7));
-    assert_eq!(second.ban(world.state.meta.settled).map(|ban| ban.until), Some(world.state.meta.settled.plus(40)));
+    assert_eq!(second.ban(world.state.rounds.settled).map(|ban| ban.until), Some(world.state.rounds.settled.plus(40)));
     assert_eq!((second.profile.reason.as_str(), third.hot.standing), ("decided", Standing::Good));
 
     let applied = [(Subject::Joins, 1), (Subject::Maintenance, 1), (Subject::Endpoints, 1), (Subject::Classes, 1)];
@@ -275,7 +275,7 @@ fn returned_points_are_paid_once() {
         }
 
         world.restore_backup(9, Some(&later));
-        let books = |state: &State| (state.members[&id(1)].hot.earned, state.paid_points(), state.meta.issued);
+        let books = |state: &State| (state.members[&id(1)].hot.earned, state.paid_points(), state.ledger.issued);
         assert_eq!(books(&world.state), books(&later.state));
     }
 }
@@ -318,10 +318,10 @@ fn the_validators_of_the_surviving_files_return_as_one_set() {
     later.operate("", Operation::RemoveValidator(node("stolen"))).reply.unwrap();
     let mut without_files = backup.clone();
     without_files.restore_backup(8, None);
-    assert_eq!(without_files.state.validators.set, [], "the backup cannot know of a later removal");
+    assert_eq!(without_files.state.records.validators.set, [], "the backup cannot know of a later removal");
 
     backup.restore_backup(9, Some(&later));
-    let validators = &backup.state.validators;
+    let validators = &backup.state.records.validators;
     assert_eq!((validators.keys(), validators.sets.len()), ([node("kept"), node("newer")].into(), 1));
     assert!(backup.findings(true).contains(&(Subject::Validators, 2)));
     assert!(backup.findings(false).iter().all(|(subject, _)| *subject != Subject::Validators));
@@ -334,13 +334,13 @@ fn only_a_super_that_the_operator_keeps_may_rejoin_without_a_token() {
     for keeps_supers in [false, true] {
         let mut world = World::create(crate::Settings::default(), &[]);
         let later = world.clone();
-        let old = world.state.meta.seats[0].holder.node;
+        let old = world.state.group.seats[0].holder.node;
         world.restore_with(9, Some(&later), keeps_supers);
 
-        let digest = Digest::of(&return_secret(&world.state.meta.cluster, old));
+        let digest = Digest::of(&return_secret(&world.state.group.cluster, old));
         let may_join = |node, after_days: u64| {
             let applicant = Applicant { node, role: TrustedRole::Super, name: String::new(), address: "a:1".into() };
-            world.state.check_permit(digest, &applicant, world.state.meta.stamp_ms + after_days * 86_400_000).is_ok()
+            world.state.check_permit(digest, &applicant, world.state.clock.stamp_ms + after_days * 86_400_000).is_ok()
         };
         assert_eq!([may_join(old, 0), may_join(old, 7), may_join(node("thief"), 0)], [keeps_supers, false, false]);
         let listed = world.state.restore_differences().filter(|it| it.subject == Subject::Supers);

@@ -43,7 +43,7 @@ impl State {
             RequiredRole::Admin => true,
             RequiredRole::ByKey(node) => self.check_key(&node).is_err(),
             RequiredRole::ByPermit(digest) => {
-                let permit = self.meta.permits.iter().flatten().find(|permit| permit.digest == digest);
+                let permit = self.access.permits.iter().flatten().find(|permit| permit.digest == digest);
                 permit.is_some_and(|permit| permit.role != TrustedRole::Follower)
             }
         };
@@ -65,7 +65,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if !is_name(name) {
-            return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
+            return Err(Rejection::malformed("the name: use at most 32 characters of a-z, 0-9 and -"));
         }
         if valid_ms == Some(0) {
             return Err(Rejection::OutOfBounds { what: "the validity".into(), min: 1, max: u64::MAX });
@@ -94,10 +94,14 @@ impl State {
         let asked_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
         let expires_ms = asked_ms.into_iter().chain(latest_ms.flatten()).min();
 
-        let all = self.meta.operators.get_or_insert_default();
-        all.retain(|other| other.name != name);
-        all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms, creator });
-        all.sort_by(|a, b| a.name.cmp(&b.name));
+        self.access.add_operator(NamedOperator {
+            name: name.into(),
+            role,
+            digest,
+            added_ms: now_ms,
+            expires_ms,
+            creator,
+        });
         decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), effects);
         Ok(Reply::Changed { count: 1 })
     }
@@ -117,16 +121,12 @@ impl State {
 
         // The tokens that the old one has created would outlive the new one.
         if expires_ms.unwrap_or(u64::MAX) < old.expires_ms.unwrap_or(u64::MAX) {
-            return Err(Rejection::Malformed {
-                what: "the validity: a renewed token cannot end before the old one".into(),
-            });
+            return Err(Rejection::malformed("the validity: a renewed token cannot end before the old one"));
         }
 
         let role = old.role.name();
         decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), effects);
-        if let Some(row) = self.meta.operators.iter_mut().flatten().find(|row| row.name == old.name) {
-            *row = NamedOperator { digest, added_ms, expires_ms, ..old };
-        }
+        self.access.add_operator(NamedOperator { digest, added_ms, expires_ms, ..old });
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -142,10 +142,7 @@ impl State {
 
         let mut count = 0;
         while let Some(NamedOperator { name, role, .. }) = revoked.pop() {
-            self.meta.operators.take_if(|all| {
-                all.retain(|operator| operator.name != name);
-                all.is_empty()
-            });
+            self.access.revoke_operator(&name);
             decision.log_change(
                 ChangeSubject::OperatorRevoked(name.clone()),
                 role.name().into(),

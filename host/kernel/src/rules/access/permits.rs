@@ -23,13 +23,13 @@ pub fn return_secret(cluster: &ClusterId, node: NodeId) -> Vec<u8> {
 impl State {
     /// The permits that are valid at a time, used or not.
     pub fn permits(&self, now_ms: u64) -> impl Iterator<Item = &Permit> {
-        self.meta.permits.iter().flatten().filter(move |permit| now_ms < permit.expires_ms)
+        self.access.permits.iter().flatten().filter(move |permit| now_ms < permit.expires_ms)
     }
 
     /// The role and the address of each super and validator.
     pub fn trusted_nodes(&self) -> impl Iterator<Item = (NodeId, TrustedRole, &str)> {
-        let supers = self.meta.seats.iter().map(|row| (row.holder.node, TrustedRole::Super, &*row.holder.address));
-        supers.chain(self.validators.set.iter().map(|row| (row.node, TrustedRole::Validator, &*row.address)))
+        let supers = self.group.seats.iter().map(|row| (row.holder.node, TrustedRole::Super, &*row.holder.address));
+        supers.chain(self.records.validators.set.iter().map(|row| (row.node, TrustedRole::Validator, &*row.address)))
     }
 
     /// Checks whether an applicant can use a permit.
@@ -49,7 +49,7 @@ impl State {
     /// Checks an applicant that has no permit, but whose address is in the config of the supers. The first key at an
     /// address keeps it, and a config file does not undo the removal of a validator.
     pub fn check_listed(&self, applicant: &Applicant) -> Result<(), Rejection> {
-        if self.validators.former.contains(&applicant.node) {
+        if self.records.validators.former.contains(&applicant.node) {
             return Err(Rejection::Permit(PermitError::Removed));
         }
         match self.trusted_nodes().find(|(node, _, address)| *address == applicant.address && *node != applicant.node) {
@@ -99,17 +99,15 @@ impl State {
         effects: &mut Effects,
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
-        let digest = Digest::of(&return_secret(&self.meta.cluster, node));
+        let digest = Digest::of(&return_secret(&self.group.cluster, node));
 
         // The restoring machine's clock may be behind the cluster's time.
         self.issue_permit(
             (digest, TrustedRole::Super, RETURN_MS),
-            Decision { now_ms: self.meta.stamp_ms, ..decision },
+            Decision { now_ms: self.clock.stamp_ms, ..decision },
             effects,
         )?;
-        if let Some(permit) = self.permit_mut(digest) {
-            permit.used_by = Some(node);
-        }
+        self.access.use_permit(digest, node, false);
         Ok(())
     }
 
@@ -122,9 +120,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if !(1..=PERMIT_MS).contains(&valid_ms) {
-            return Err(Rejection::Malformed {
-                what: "the validity: a join token is valid for at most 30 days".into(),
-            });
+            return Err(Rejection::malformed("the validity: a join token is valid for at most 30 days"));
         }
         if self.permits(decision.now_ms).any(|permit| permit.digest == digest) {
             return Ok(Reply::Changed { count: 0 });
@@ -134,19 +130,19 @@ impl State {
         // An invitation that is used up serves only a better error message, so it makes room for a new one.
         if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS
             && let Some(spent) = self
-                .meta
+                .access
                 .permits
-                .iter_mut()
+                .iter()
                 .flatten()
                 .find(|p| p.is_spent && p.invitation.is_some() && invitation.is_some())
         {
-            spent.expires_ms = 0;
+            self.access.expire_permit(spent.digest);
         }
         if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS {
             return Err(Rejection::Full { what: format!("the list of join tokens: at most {PERMITS}; revoke one") });
         }
 
-        self.drop_expired_permits();
+        self.access.drop_expired_permits(self.clock.stamp_ms);
         let creator = self.creator(effects).filter(|_| invitation.is_none());
         let latest_ms = creator.and_then(|creator| creator.expires_ms).unwrap_or(u64::MAX);
         let expires_ms = decision.now_ms.saturating_add(valid_ms).min(latest_ms);
@@ -154,7 +150,7 @@ impl State {
 
         let permit =
             Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation, creator };
-        self.meta.permits.get_or_insert_default().push(permit);
+        self.access.add_permit(permit);
         decision.log_change(ChangeSubject::Permit(digest), String::new(), text, effects);
         Ok(Reply::Changed { count: 1 })
     }
@@ -165,8 +161,10 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.permit_mut(digest).ok_or(Rejection::Permit(PermitError::Unknown))?.expires_ms = 0;
-        self.drop_expired_permits();
+        if !self.access.expire_permit(digest) {
+            return Err(Rejection::Permit(PermitError::Unknown));
+        }
+        self.access.drop_expired_permits(self.clock.stamp_ms);
         decision.log_change(ChangeSubject::PermitRevoked(digest), String::new(), "revoked".to_string(), effects);
         Ok(Reply::Changed { count: 1 })
     }
@@ -198,8 +196,8 @@ impl State {
             self.add_validator(&applicant.to_validator(), decision, effects)?;
         }
 
-        if let Some(permit) = self.permit_mut(digest).filter(|_| is_first_use) {
-            (permit.used_by, permit.is_spent) = (Some(applicant.node), is_validator);
+        if is_first_use {
+            self.access.use_permit(digest, applicant.node, is_validator);
             decision.log_change(
                 ChangeSubject::Permit(digest),
                 String::new(),
@@ -208,25 +206,6 @@ impl State {
             );
         }
         Ok(Reply::Done)
-    }
-
-    /// Ends the permits of a super that gets its seat.
-    pub(crate) fn spend_permits(&mut self, node: NodeId) {
-        for permit in self.meta.permits.iter_mut().flatten() {
-            permit.is_spent |= permit.used_by == Some(node) && permit.invitation.is_none();
-        }
-    }
-
-    pub(crate) fn drop_expired_permits(&mut self) {
-        let now_ms = self.meta.stamp_ms;
-        self.meta.permits.take_if(|permits| {
-            permits.retain(|permit| now_ms < permit.expires_ms);
-            permits.is_empty()
-        });
-    }
-
-    pub(crate) fn permit_mut(&mut self, digest: Digest) -> Option<&mut Permit> {
-        self.meta.permits.iter_mut().flatten().find(|permit| permit.digest == digest)
     }
 }
 

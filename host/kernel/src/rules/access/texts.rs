@@ -15,7 +15,7 @@ impl State {
         self.check_reason(&operate.reason)?;
 
         let operation = &operate.operation;
-        let level = self.meta.level;
+        let level = self.settings.level;
         if let Operation::Compensate(lines) | Operation::CompensateOnce { lines, .. } = operation {
             for (line, number) in lines.iter().zip(1..) {
                 check_typed(format_args!("the reason of line {number}"), &line.reason, REASON_CHARS, level)?;
@@ -29,9 +29,9 @@ impl State {
     /// Checks the reason of an operator. Previews call this too.
     pub fn check_reason(&self, reason: &str) -> Result<(), Rejection> {
         if !self.has(Feature::PlainTexts) && reason.len() > REASON_CHARS {
-            return Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_CHARS} bytes") });
+            return Err(Rejection::malformed(format!("the reason: use at most {REASON_CHARS} bytes")));
         }
-        check_typed("the reason", reason, REASON_CHARS, self.meta.level)
+        check_typed("the reason", reason, REASON_CHARS, self.settings.level)
     }
 }
 
@@ -47,12 +47,12 @@ pub(crate) fn check_public_reason(reason: &str, max_chars: usize, level: Feature
     } else {
         return Ok(());
     };
-    Err(Rejection::Malformed { what })
+    Err(Rejection::malformed(what))
 }
 
 fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureLevel) -> Result<(), Rejection> {
     match plain::check_chars(text, max_chars) {
-        Err(error) if level.has(Feature::PlainTexts) => Err(Rejection::Malformed { what: format!("{name}: {error}") }),
+        Err(error) if level.has(Feature::PlainTexts) => Err(Rejection::malformed(format!("{name}: {error}"))),
         Err(_) | Ok(()) => Ok(()),
     }
 }
@@ -77,7 +77,7 @@ mod tests {
         ] {
             let operate = Operate { by: AuthMethod::Token, reason: reason.into(), now_ms: 0, operation, author: None };
             assert_eq!(earlier.state.check_operator_texts(&operate), Ok(()), "old history replays as before");
-            let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
+            let Err(Rejection::Malformed { what, .. }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");
         }
 
@@ -101,10 +101,7 @@ mod tests {
             assert_eq!(check_public_reason(&longest, REASON_CHARS, level).is_ok(), is_accepted);
         }
 
-        let what = "the reason: use at most 200 characters, not 201".into();
-        assert_eq!(
-            world.operate(&too_long, Operation::Ban { node, rounds: 1 }).reply,
-            Err(Rejection::Malformed { what })
-        );
+        let what = "the reason: use at most 200 characters, not 201";
+        assert_eq!(world.operate(&too_long, Operation::Ban { node, rounds: 1 }).reply, Err(Rejection::malformed(what)));
     }
 }

@@ -97,7 +97,7 @@ impl State {
         if let Consent::Approvers(scope) = operation.properties().consent
             && self.needs_approval(scope)
             && let Some(words) = self.describe_change(operation)?
-            && let Some(request) = self.request_with(&words, self.meta.stamp_ms)
+            && let Some(request) = self.request_with(&words, self.clock.stamp_ms)
         {
             return self.check_request_signed(scope, request);
         }
@@ -127,48 +127,46 @@ impl State {
         let expires_ms = decision.now_ms.saturating_add(APPROVAL_MS);
         let request = ChangeRequest { number: effects.index.0, lines, expires_ms, approvals: Vec::new() };
 
-        let all = self.meta.change_requests.iter().flatten();
+        let all = self.approvals.requests.iter().flatten();
         let (expired, open): (Vec<_>, Vec<_>) = all.partition(|other| decision.now_ms >= other.expires_ms);
         // Void requests and those without signatures go first, so that a flood of new ones leaves the others alone.
         let strength = |other: &&ChangeRequest| (self.void_cause(other).is_none(), other.approvals.len(), other.number);
         let weakest = if open.len() >= CHANGE_REQUESTS { open.iter().copied().min_by_key(strength) } else { None };
         let dropped: Vec<u64> = expired.into_iter().chain(weakest).map(|other| other.number).collect();
-        dropped.into_iter().for_each(|number| self.close_request(number, effects));
+        dropped.into_iter().for_each(|number| self.close_request(number));
 
-        self.meta.change_requests.get_or_insert_default().push(request.clone());
+        self.approvals.open_request(request.clone());
         if self.has(Feature::RequestAttachments) {
             let close = payout.map(|(payout, rows)| Attachment::Close(Box::new(payout), rows));
-            self.attach(close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))), effects);
+            self.attachments
+                .attach(effects.index, close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))));
         }
         decision.log_change(ChangeSubject::RequestOpened(request.number), String::new(), request.summary(), effects);
         request
     }
 
-    pub(crate) fn close_request(&mut self, number: u64, effects: &mut Effects) {
-        self.drop_attachment(LogIndex(number), effects);
-        self.meta.change_requests.take_if(|all| {
-            all.retain(|request| request.number != number);
-            all.is_empty()
-        });
+    pub(crate) fn close_request(&mut self, number: u64) {
+        self.attachments.detach(LogIndex(number));
+        self.approvals.close_request(number);
     }
 
     /// The request that an approval is for.
     pub fn approved_request(&self, approval: &Approval) -> Result<&ChangeRequest, Rejection> {
-        let mut open = self.change_requests(self.meta.stamp_ms.max(approval.now_ms));
+        let mut open = self.change_requests(self.clock.stamp_ms.max(approval.now_ms));
         open.find(|request| request.is_subject_of(approval)).ok_or(Rejection::Approval(ApprovalError::UnknownRequest))
     }
 
     pub(super) fn approve_change(&mut self, approval: &Approval, effects: &mut Effects) -> Result<Reply, Rejection> {
-        let request = self.meta.change_requests.iter_mut().flatten().find(|request| request.is_subject_of(approval));
-        let (Some(approvers), Some(request)) = (&self.meta.approvers, request) else {
+        let request = self.approvals.requests.iter().flatten().find(|request| request.is_subject_of(approval));
+        let (Some(approvers), Some(request)) = (&self.approvals.approvers, request) else {
             return Err(Rejection::Approval(ApprovalError::UnknownRequest));
         };
         let (keys, names) = approvers.add_signers(request.approvals.iter().copied(), &approval.proof);
-        request.approvals = keys;
 
         let line =
             ChangeLogEntry::new(ChangeSubject::RequestApproved(request.number), String::new(), request.summary());
-        effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason: format!("by {names}"), ..line });
+        effects.add_change(ChangeLogEntry { now_ms: self.clock.stamp_ms, reason: format!("by {names}"), ..line });
+        self.approvals.note_signers(request.number, keys);
         Ok(Reply::Done)
     }
 

@@ -10,7 +10,7 @@ use crate::model::access::{Proof, TrustedRole};
 use crate::model::approvals::{Approval, ApprovalError, Approvers};
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Decision, Effects, Feature, NodeId, PolicyEventKind,
-    PolicyStep, Rejection, Reply, RowWrite, State,
+    PolicyStep, Rejection, Reply, State,
 };
 
 fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), Rejection> {
@@ -25,7 +25,7 @@ fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), Rejection> {
 impl State {
     /// The version that the next list of approvers must have.
     pub fn next_approvers_version(&self) -> u64 {
-        self.meta.approvers.as_ref().map_or(0, |approvers| approvers.version).saturating_add(1)
+        self.approvals.approvers.as_ref().map_or(0, |approvers| approvers.version).saturating_add(1)
     }
 
     /// Whether an approval adds a signer. Supers call this before they propose it, so that repeats stay out of the log.
@@ -44,7 +44,7 @@ impl State {
         if approval.proof.signers().all(|signer| earlier.contains(&signer)) {
             return Ok(false);
         }
-        check_expiry(approval.expires_ms, self.meta.stamp_ms.max(approval.now_ms)).map(|()| true)
+        check_expiry(approval.expires_ms, self.clock.stamp_ms.max(approval.now_ms)).map(|()| true)
     }
 
     pub(crate) fn approve(&mut self, approval: &Approval, effects: &mut Effects) -> Result<Reply, Rejection> {
@@ -56,14 +56,12 @@ impl State {
         let Approval { slot: Some(slot), subject: policy, .. } = *approval else {
             return self.approve_change(approval, effects);
         };
-        let (Some(approvers), Some(row)) = (&self.meta.approvers, self.policies.get_mut(&policy)) else {
+        let (Some(approvers), Some(row)) = (&self.approvals.approvers, self.policies.get(&policy)) else {
             return Err(Rejection::UnknownPolicy);
         };
 
         let (keys, detail) = approvers.add_signers(row.approvals(), &approval.proof);
-        row.approvals = Some(keys);
-        row.unused_since = self.meta.settled;
-        effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+        self.policies.note_approvals(&policy, keys, self.rounds.settled);
 
         let change =
             ChangeLogEntry::new(ChangeSubject::Policy(slot, PolicyStep::Approved), String::new(), policy.to_string());
@@ -72,7 +70,7 @@ impl State {
             slot,
             policy: Some(policy),
             kind: PolicyEventKind::Approved,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             detail,
         });
         Ok(Reply::Done)
@@ -86,7 +84,7 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let signed = proof.approvers(&self.meta.cluster).ok();
+        let signed = proof.approvers(&self.group.cluster).ok();
         let Some((new, expires_ms)) = signed.filter(|(new, _)| self.knows_scopes_of(new)) else {
             return Err(self.note_forgery(
                 "list of approvers",
@@ -94,7 +92,7 @@ impl State {
                 effects,
             ));
         };
-        if self.meta.approvers.as_ref() == Some(&new) {
+        if self.approvals.approvers.as_ref() == Some(&new) {
             return Ok(Reply::Changed { count: 0 });
         }
 
@@ -106,9 +104,9 @@ impl State {
         new.check()?;
         self.approvers().unwrap_or(&new).check_signed(proof.signers())?;
 
-        let from = self.meta.approvers.take().unwrap_or_default().describe();
-        decision.log_change(ChangeSubject::Approvers, from, new.describe(), effects);
-        self.meta.approvers = Some(new);
+        let to = new.describe();
+        let from = self.approvals.replace_approvers(new).describe();
+        decision.log_change(ChangeSubject::Approvers, from, to, effects);
 
         if self.check_admits_supers(AuthMethod::Token).is_err() {
             self.revoke_permits(
@@ -135,9 +133,9 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let Some(from) = self.approvers().map(Approvers::describe) else { return Ok(Reply::Changed { count: 0 }) };
         decision.log_change(ChangeSubject::Approvers, from, "none; reset without their signatures".into(), effects);
-        self.meta.approvers = Some(Approvers { version: self.next_approvers_version(), ..Approvers::default() });
-        for request in self.meta.change_requests.take().unwrap_or_default() {
-            self.close_request(request.number, effects);
+        self.approvals.replace_approvers(Approvers { version: self.next_approvers_version(), ..Approvers::default() });
+        for request in self.approvals.close_all_requests() {
+            self.close_request(request.number);
         }
         Ok(Reply::Changed { count: 1 })
     }

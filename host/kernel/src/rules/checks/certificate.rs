@@ -17,7 +17,7 @@ impl State {
 
     pub(crate) fn certificate_warning(&self, node: &NodeId, member: &Member) -> Option<Warning> {
         let expiry = self.certificate_expiry(node, member)?;
-        Some(Warning::about_certificate(expiry.until_ms, expiry.text(self.meta.settled_ms)))
+        Some(Warning::about_certificate(expiry.until_ms, expiry.text(self.rounds.settled_ms)))
     }
 }
 

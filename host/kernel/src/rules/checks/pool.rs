@@ -25,7 +25,7 @@ use crate::model::checks::finding::Finding;
 use crate::model::checks::pool::PASS_ROUNDS;
 use crate::model::checks::{CheckMode, CheckOutcome, Endpoint, Host, OldCause, PoolPlace, Renewal, SpotCheck};
 use crate::model::members::Member;
-use crate::{Effects, Feature, Ip, NodeId, RoundId, RoundRecord, State};
+use crate::{Feature, Ip, NodeId, RoundId, RoundRecord, State};
 
 pub(crate) mod legacy;
 
@@ -146,7 +146,7 @@ impl State {
         if self.spot_pass_ms(member).is_some() {
             return false;
         }
-        let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {
+        let are_all_old = self.checks.pool_renewal.is_some_and(|renewal| {
             renewal.is_interrupted || renewal.missed.is_some() && !self.has(Feature::OldPoolPlaces)
         });
         are_all_old || member.profile.place().is_some_and(|place| place.is_old)
@@ -161,7 +161,7 @@ impl State {
 
     /// Since when and why the pool is old; `None` if it is current or empty.
     pub fn old_pool(&self) -> Option<OldPool> {
-        let renewal = self.meta.pool_renewal?;
+        let renewal = self.checks.pool_renewal?;
         let cause = renewal.missed?;
         // A member that keeps its place during maintenance or a suspension gets no traffic, so its age does not matter.
         if !self.members.values().any(|member| self.is_in_pool(member) && self.is_old_in_pool(member)) {
@@ -176,7 +176,7 @@ impl State {
         if failures.is_failing() {
             return None;
         }
-        failures.return_round(&self.meta.settings).filter(|round| *round > self.meta.settled)
+        failures.return_round(&self.settings.active).filter(|round| *round > self.rounds.settled)
     }
 
     /// Whether a member fails, or waits after repeated failures. A silence that the supers may have caused does not count.
@@ -201,26 +201,21 @@ impl State {
 
     /// Applies the findings of a round, of which there is one for each member, in the queue or not. `is_after_outage`:
     /// whether the supers had an outage during the round. Call this before the queue changes.
-    pub(super) fn renew_pool(
-        &mut self,
-        findings: &[Finding],
-        record: &RoundRecord,
-        is_after_outage: bool,
-        effects: &mut Effects,
-    ) {
+    pub(super) fn renew_pool(&mut self, findings: &[Finding], record: &RoundRecord, is_after_outage: bool) {
         let round = record.round;
         let field = self.field(findings, round);
-        let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
+        let is_interrupted = is_after_outage || self.checks.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
 
         let are_planned: Vec<bool> = self.members.values().map(|member| self.expects_failure(member)).collect();
 
         let mut keeps_failure = false;
         let mut keeps_unchecked = false;
-        for (((node, member), finding), is_planned) in self.members.iter_mut().zip(findings).zip(are_planned) {
+        for ((member, finding), is_planned) in self.members.values_mut().zip(findings).zip(are_planned) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let remembered = if is_planned { finding.without_failure() } else { *finding };
-            let failures = RecentFailures::of(data).after(remembered, round, &self.meta);
-            let is_steady = failures.may_return(&self.meta.settings, round);
+            let failures =
+                RecentFailures::of(data).after(remembered, round, self.settings.level, &self.settings.active);
+            let is_steady = failures.may_return(&self.settings.active, round);
 
             let last_place = match finding {
                 Finding::Passed { ip, .. } => Some(PoolPlace::current(*ip)),
@@ -259,22 +254,21 @@ impl State {
                 let had_place = data.spot.map_or(data.place.is_some(), |spot| spot.outcome() == CheckOutcome::Passed);
                 if had_place != place.is_some() && member.hot.standing.is_paid() {
                     // Like an outage, the change counts from the start of its round.
-                    let start_ms = record.now_ms.saturating_sub(self.meta.settings.interval_ms);
-                    member.note_restriction_change(self.meta.level, start_ms);
+                    let start_ms = record.now_ms.saturating_sub(self.settings.active.interval_ms);
+                    member.note_restriction_change(self.settings.level, start_ms);
                 }
 
-                member.profile.move_place(self.meta.settled, |data| {
+                member.profile.move_place(self.rounds.settled, |data| {
                     data.place = place;
                     data.withdrawn = withdrawn;
                     failures.store(data);
                 });
-                effects.store_profile(*node, member);
             }
         }
 
         if field.has_pass && !keeps_failure && !keeps_unchecked {
-            self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
-        } else if let Some(renewal) = &mut self.meta.pool_renewal {
+            self.checks.renew_pool(Renewal::new(round, record.now_ms));
+        } else if let Some(renewal) = self.checks.renewal_mut() {
             renewal.is_interrupted = !field.has_working;
             let is_from_backup = renewal.missed == Some(OldCause::Restored) && (keeps_unchecked || !field.has_working);
             if !is_from_backup {
@@ -296,9 +290,9 @@ impl State {
             if !passes || !self.may_serve(member) {
                 continue;
             }
-            let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
+            let failures = RecentFailures::of(data).after(*finding, round, self.settings.level, &self.settings.active);
             field.has_sound_member |= !failures.had_wrong_content();
-            if failures.may_return(&self.meta.settings, round) {
+            if failures.may_return(&self.settings.active, round) {
                 field.steady += 1;
             } else {
                 field.waiting += 1;
@@ -308,23 +302,22 @@ impl State {
     }
 
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
-    pub(crate) fn keep_restored_pool(&mut self, effects: &mut Effects) {
-        self.forget_spot_checks(effects);
+    pub(crate) fn keep_restored_pool(&mut self) {
+        self.forget_spot_checks();
 
         let marks_old_places = self.has(Feature::OldPoolPlaces);
-        for (node, member) in self.members.iter_mut() {
+        for member in self.members.values_mut() {
             if member.profile.place().is_none() || member.keeps_place() {
                 continue;
             }
             if marks_old_places {
-                member.profile.move_place(self.meta.settled, |data| data.place = None);
+                member.profile.move_place(self.rounds.settled, |data| data.place = None);
             } else {
-                member.profile.set_place(self.meta.settled, None, None);
+                member.profile.set_place(self.rounds.settled, None, None);
             }
-            effects.store_profile(*node, member);
         }
 
-        if let Some(renewal) = &mut self.meta.pool_renewal {
+        if let Some(renewal) = self.checks.renewal_mut() {
             renewal.missed = Some(OldCause::Restored);
             renewal.is_interrupted = marks_old_places;
         }

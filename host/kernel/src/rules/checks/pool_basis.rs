@@ -6,8 +6,7 @@
 
 use crate::base::node_table::NodeTable;
 use crate::model::members::owner::OwnerData;
-use crate::model::members::{KeyStatus, Member};
-use crate::model::policies::Slot;
+use crate::model::members::{Hot, Member};
 use crate::model::records::Counters;
 use crate::{LogIndex, Meta, Points, State};
 
@@ -35,24 +34,14 @@ impl PoolBasis {
             change_requests: None,
             unused_components: Vec::new(),
             last_backup_ms: None,
-            ..state.meta.clone()
+            ..state.meta()
         };
-
-        // A wallet says whether its key is expelled or replaced. An admitted key counts like any other until it joins.
-        let barred = state.wallets.iter().filter(|(_, wallet)| {
-            wallet.status.as_deref().is_some_and(|status| !matches!(status, KeyStatus::Admitted(_)))
-        });
-        let wallets = barred.map(|(key, wallet)| (*key, wallet.clone())).collect();
-        let policies = state.active(Slot::Check).into_iter().map(|(digest, row)| (digest, row.clone())).collect();
-
-        let mut context = State { meta, numbers: state.numbers.clone(), wallets, policies, ..State::default() };
-        context.slot_mut(Slot::Check).row.active = state.slot(Slot::Check).row.active;
-        Self { members: state.members.clone(), context }
+        Self { members: state.members.by_key.clone(), context: state.copy_for_pool(meta) }
     }
 
     /// A state that has only these rows.
     pub fn state(&self) -> State {
-        State { members: self.members.clone(), ..self.context.clone() }
+        self.context.clone().with_members(self.members.clone())
     }
 
     /// Whether both have the same pool. This reads only the members near those that commands have changed in between.
@@ -68,9 +57,7 @@ fn serves_alike(one: &Member, other: &Member) -> bool {
 /// A member without the fields that claims and requests for a payout address change.
 fn without_payments(member: &Member) -> Member {
     let mut member = member.clone();
-    member.hot.earned = Points::ZERO;
-    member.hot.claimed = Points::ZERO;
-    member.hot.penalties = Points::ZERO;
+    *member.hot = Hot { earned: Points::ZERO, claimed: Points::ZERO, penalties: Points::ZERO, ..(*member.hot).clone() };
     member.profile.claim = None;
 
     let unset = OwnerData::default();
@@ -139,7 +126,7 @@ mod tests {
         let admit = Operation::Admit { node: node("E"), terms: Terms { class: 0, owner: None, endpoint: None } };
         world.apply(testing::operate(admit, "test", world.now_ms)).reply.unwrap();
         assert!(world.state.key_status(&node("E")).is_some());
-        assert!(PoolBasis::of(&world.state).state().wallets.is_empty());
+        assert!(PoolBasis::of(&world.state).state().ledger.wallets.is_empty());
     }
 
     #[test]

@@ -35,25 +35,25 @@ impl State {
             fuel: 0,
         });
 
-        self.store_answers(report, effects);
+        self.store_answers(report);
         if self.has(Feature::OwnFailures) {
-            self.store_checks(report, checks, record, effects);
+            self.store_checks(report, checks, record);
         } else {
-            self.store_legacy_checks(checks, record, effects);
+            self.store_legacy_checks(checks, record);
         }
 
         if effects.mode == Mode::Stored {
-            let queue = self.queue.clone();
+            let queue = self.members.queue.clone();
             let checked = CheckedRound { round: report.round, queue, is_suspect, checks: checks.clone() };
             effects.events.push(ClusterEvent::Checked(Arc::new(checked)));
         }
     }
 
     /// Updates the pool, and what later rounds need to know about each service.
-    fn store_checks(&mut self, report: &Report, checks: &CheckReport, record: &RoundRecord, effects: &mut Effects) {
+    fn store_checks(&mut self, report: &Report, checks: &CheckReport, record: &RoundRecord) {
         let evidence = Evidence::gather(self, checks);
         let mut findings = Vec::with_capacity(self.members.len());
-        let mut failures = Vec::with_capacity(self.queue.len());
+        let mut failures = Vec::with_capacity(self.members.queue.len());
         for member in self.members.values() {
             let mut finding = Finding::NoResult;
             if member.hot.queue_state.is_queued() {
@@ -64,20 +64,18 @@ impl State {
             findings.push(if member.keeps_place() { finding } else { Finding::Gone });
         }
 
-        let usual_times = evidence.usual_times();
-        self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
-        self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), effects);
-        self.review_spot_checks(&findings, checks.base, effects);
+        self.checks.note_usual_times(evidence.usual_times());
+        self.renew_pool(&findings, record, SuperOutage::of(report, self).is_some());
+        self.review_spot_checks(&findings, checks.base);
 
-        self.store_member_results(report, checks, &failures, effects);
+        self.store_member_results(report, checks, &failures);
         if self.has(Feature::CertificateWarnings) {
-            self.store_certificates(report.round, checks, effects);
+            self.store_certificates(report.round, checks);
         }
     }
 
-    fn store_certificates(&mut self, round: RoundId, checks: &CheckReport, effects: &mut Effects) {
-        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
-        for (at, (node, member)) in queued.enumerate() {
+    fn store_certificates(&mut self, round: RoundId, checks: &CheckReport) {
+        for (at, member) in self.members.queued_mut().enumerate() {
             // The round may have opened before the endpoint changed.
             let Some(data) = member.profile.service.as_deref().filter(|data| data.since < checks.base) else {
                 continue;
@@ -87,22 +85,14 @@ impl State {
                 && let Some(data) = &mut member.profile.service
             {
                 data.certificate = certificate;
-                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Stores the failure, the used patience and the addresses of each queued member. `failures` is in queue order.
-    fn store_member_results(
-        &mut self,
-        report: &Report,
-        checks: &CheckReport,
-        failures: &[Option<Failure>],
-        effects: &mut Effects,
-    ) {
+    fn store_member_results(&mut self, report: &Report, checks: &CheckReport, failures: &[Option<Failure>]) {
         let has_ipv6_pass = addresses::has_ipv6_pass(checks);
-        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
-        for (at, (node, member)) in queued.enumerate() {
+        for (at, member) in self.members.queued_mut().enumerate() {
             let failure = failures.get(at).copied().flatten();
             let Some(data) = member.profile.service.as_deref() else { continue };
             let mut patience_used = data.patience_used;
@@ -120,7 +110,7 @@ impl State {
                     resolved_ipv6 = addresses::resolved_ipv6(checks, at, resolved_ipv6, has_ipv6_pass);
                 }
                 // A service that passes only now and then would otherwise never get a strike.
-                if RecentFailures::of(data).is_steady(&self.meta.settings, report.round) {
+                if RecentFailures::of(data).is_steady(&self.settings.active, report.round) {
                     patience_used = 0;
                 }
             }
@@ -133,62 +123,54 @@ impl State {
                 data.patience_used = patience_used;
                 data.resolved = resolved;
                 data.resolved_ipv6 = resolved_ipv6;
-                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Lets the failures of all members count until they pass again.
-    pub(crate) fn accept_failures(&mut self, effects: &mut Effects) {
-        self.accept_legacy_failures(effects);
-        for (node, member) in self.members.iter_mut() {
+    pub(crate) fn accept_failures(&mut self) {
+        self.accept_legacy_failures();
+        for member in self.members.values_mut() {
             let failure = member.profile.service.as_deref().and_then(|data| data.failure);
             if failure.is_some_and(|failure| !failure.is_accepted)
                 && let Some(failure) = member.profile.service.as_mut().and_then(|data| data.failure.as_mut())
             {
                 failure.is_accepted = true;
                 failure.is_own = true;
-                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Marks the members that answered and are not up, so that nobody takes them for offline.
-    fn store_answers(&mut self, report: &Report, effects: &mut Effects) {
-        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
-        for ((node, member), answered) in queued.zip(&report.answered) {
+    fn store_answers(&mut self, report: &Report) {
+        for (member, answered) in self.members.queued_mut().zip(&report.answered) {
             let lacks_service = *answered != 0 && member.hot.presence != Presence::Up;
             if lacks_service != member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = if lacks_service { Some(report.round) } else { None };
-                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Forgets what passed at some seats, because other supers can get them. `seats` has one bit for each.
-    pub(crate) fn forget_passes(&mut self, seats: u8, effects: &mut Effects) {
+    pub(crate) fn forget_passes(&mut self, seats: u8) {
         for member in self.members.values_mut().filter(|member| member.hot.passed_by & seats != 0) {
             member.hot.passed_by &= !seats;
-            effects.store_hot(member.profile.number);
         }
-        let mut usual_times = self.meta.usual_times.take().unwrap_or_default();
-        usual_times.retain(|usual| !usual.seat.is_in(seats));
-        self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
+        self.checks.forget_usual_times(seats);
     }
 
     /// Forgets all results when checks are turned off, so that old results never return to the pool.
-    pub(crate) fn forget_checks(&mut self, effects: &mut Effects) {
-        self.meta.pool_renewal = None;
-        self.forget_passes(u8::MAX, effects);
+    pub(crate) fn forget_checks(&mut self) {
+        self.checks.forget_renewal();
+        self.forget_passes(u8::MAX);
         if !self.has(Feature::OwnFailures) {
-            return self.forget_legacy_checks(effects);
+            return self.forget_legacy_checks();
         }
 
-        for (node, member) in self.members.iter_mut() {
+        for member in self.members.values_mut() {
             if member.profile.service.is_some() || member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = None;
-                member.profile.move_place(self.meta.settled, |data| *data = data.without_results());
-                effects.store_profile(*node, member);
+                member.profile.move_place(self.rounds.settled, |data| *data = data.without_results());
             }
         }
     }

@@ -24,7 +24,7 @@ impl State {
     /// When a member passed its latest spot check, ms since 1970; `None` unless it did.
     pub fn spot_pass_ms(&self, member: &Member) -> Option<u64> {
         let spot = self.latest_spot_check(member).filter(|spot| spot.outcome() == CheckOutcome::Passed)?;
-        Some(spot.time_ms.min(self.meta.stamp_ms))
+        Some(spot.time_ms.min(self.clock.stamp_ms))
     }
 
     /// The members that the leader checks without a request, in order of key.
@@ -41,7 +41,7 @@ impl State {
             None if !member.is_listed() || data.place.is_some() => false,
             None => {
                 // The round after a change may have checked the previous URL.
-                let has_new_url = self.meta.settled <= data.since.next();
+                let has_new_url = self.rounds.settled <= data.since.next();
                 has_new_url || data.last_result().is_none() || !member.hot.queue_state.is_queued()
             }
         };
@@ -53,10 +53,10 @@ impl State {
         self.require(Feature::SpotChecks)?;
         let are_sorted = checks.results.is_sorted_by(|one, next| one.node < next.node);
         if checks.results.len() > SPOT_BATCH || !are_sorted {
-            return Err(Rejection::Malformed { what: "the results of the spot checks".into() });
+            return Err(Rejection::malformed("the results of the spot checks"));
         }
 
-        let seat = self.meta.seats.iter().find(|row| Some(row.holder.node) == checks.via).map(|row| row.seat);
+        let seat = self.group.seats.iter().find(|row| Some(row.holder.node) == checks.via).map(|row| row.seat);
         let is_current = self.running_check().is_some() && self.slot(Slot::Check).row.active == Some(checks.policy);
         let Some(seat) = seat.filter(|_| is_current) else { return Ok(Reply::Changed { count: 0 }) };
 
@@ -74,7 +74,7 @@ impl State {
             let is_retried =
                 result.verdict.is_silence() && repetitions < SILENCE_RETRIES && self.needs_spot_check(member);
             let spot = SpotCheck {
-                after: disputed.map_or(self.meta.settled, |spot| spot.after),
+                after: disputed.map_or(self.rounds.settled, |spot| spot.after),
                 status: if is_retried { Status::Disputed } else { Status::Latest },
                 repetitions,
                 time_ms,
@@ -85,15 +85,15 @@ impl State {
 
             if self.counts_spot_check(node, member, &spot) {
                 self.note_spot_addresses(checked);
-                self.set_spot_check(*node, Some(spot), effects);
+                self.set_spot_check(*node, Some(spot));
                 self.note_spot_outage(*node, &spot, effects);
                 count += 1;
             } else if disputed.is_some() {
-                self.set_spot_check(*node, None, effects);
+                self.set_spot_check(*node, None);
             }
         }
 
-        self.meta.spot_checked = Some(effects.index);
+        self.checks.note_spot_checks(Some(effects.index));
         Ok(Reply::Changed { count })
     }
 
@@ -124,17 +124,16 @@ impl State {
         }
     }
 
-    fn set_spot_check(&mut self, node: NodeId, spot: Option<SpotCheck>, effects: &mut Effects) {
+    fn set_spot_check(&mut self, node: NodeId, spot: Option<SpotCheck>) {
         let Some(member) = self.members.get_mut(&node) else { return };
         if let Some(data) = &mut member.profile.service {
             data.spot = spot;
         }
-        effects.store_profile(node, member);
     }
 
     /// Compares the spot checks with the findings of a round, of which there is one for each member. Call this after the
     /// renewal of the pool.
-    pub(super) fn review_spot_checks(&mut self, findings: &[Finding], base: RoundId, effects: &mut Effects) {
+    pub(super) fn review_spot_checks(&mut self, findings: &[Finding], base: RoundId) {
         let mut changes = Vec::new();
         for ((node, member), finding) in self.members.iter().zip(findings) {
             let Some(before) = member.stored_spot_check() else { continue };
@@ -151,17 +150,17 @@ impl State {
         }
 
         for (node, spot) in changes {
-            self.set_spot_check(node, spot, effects);
+            self.set_spot_check(node, spot);
         }
     }
 
     /// Forgets the spot checks of a backup, which may be old.
-    pub(super) fn forget_spot_checks(&mut self, effects: &mut Effects) {
+    pub(super) fn forget_spot_checks(&mut self) {
         let checked = self.members.iter().filter(|(_, member)| member.stored_spot_check().is_some());
         for node in checked.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.set_spot_check(node, None, effects);
+            self.set_spot_check(node, None);
         }
-        self.meta.spot_checked = None;
+        self.checks.note_spot_checks(None);
     }
 }
 

@@ -73,8 +73,10 @@ impl StateCheck {
 
     /// Stores the digest of the last settlement. A new settlement ends a dispute.
     pub fn note_settlement(&mut self, state: &State) {
-        let settled = state.meta.settled;
-        let Some(digest) = state.meta.holdings_digest.filter(|_| self.digest_after(settled).is_none()) else { return };
+        let settled = state.rounds.settled;
+        let Some(digest) = state.ledger.holdings_digest.filter(|_| self.digest_after(settled).is_none()) else {
+            return;
+        };
         self.opponents.clear();
         self.digests.push_back((settled, digest));
         if self.digests.len() > STORED_DIGESTS {
@@ -125,7 +127,7 @@ impl StateCheck {
     /// Whether a digest of the settlement of `base` contradicts this super's state.
     fn differs(&self, state: &State, base: RoundId, digest: Digest) -> bool {
         // A state that is behind at this log index has rejected a settlement that the signer has applied.
-        base > state.meta.settled || self.digest_after(base).is_some_and(|own| own != digest)
+        base > state.rounds.settled || self.digest_after(base).is_some_and(|own| own != digest)
     }
 
     fn compare(&self, state: &State, reports: &[SignedPartialReport]) -> Comparison {
@@ -148,9 +150,9 @@ impl StateCheck {
             }
         }
 
-        let seats = state.meta.seats.iter().filter(|row| open.is_none_or(|open| row.takes_part(&open)));
+        let seats = state.group.seats.iter().filter(|row| open.is_none_or(|open| row.takes_part(&open)));
         let seats: Vec<NodeId> = seats.map(|row| row.holder.node).collect();
-        let base = open.map_or(state.meta.settled, |open| open.base);
+        let base = open.map_or(state.rounds.settled, |open| open.base);
         let differing = digests.iter().filter(|(_, digest)| self.differs(state, base, **digest));
         let differing: Vec<NodeId> = differing.map(|(node, _)| *node).collect();
 
@@ -172,7 +174,7 @@ impl State {
     /// Digest of the treasury, the points and standings of members, and the wallets' balances.
     pub(crate) fn holdings_digest(&self) -> Digest {
         let mut hasher = Hasher::default();
-        for number in [self.meta.treasury.0, self.meta.issued.0] {
+        for number in [self.ledger.treasury.0, self.ledger.issued.0] {
             hasher.update(number.to_le_bytes());
         }
 
@@ -193,7 +195,7 @@ impl State {
         }
         hasher.update(&bytes);
 
-        for (key, wallet) in &self.wallets {
+        for (key, wallet) in &self.ledger.wallets {
             hasher.update(key.0);
             hasher.update(wallet.balance.0.to_le_bytes());
         }

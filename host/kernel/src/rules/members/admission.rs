@@ -7,11 +7,10 @@
 use super::places::is_loopback;
 use crate::base::format::pluralize;
 use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
-use crate::model::access::{Permit, TrustedRole};
+use crate::model::access::TrustedRole;
 use crate::model::members::{AdmissionError, AdmissionMode, FormerMember, Invitation, KeyStatus, OwnerKey, Terms};
-use crate::model::points::Wallet;
 use crate::{
-    ChangeSubject, Decision, Digest, Effects, Feature, Ip, Join, NodeId, Points, Rejection, Reply, RowWrite, Settings,
+    ChangeSubject, Cure, Decision, Digest, Effects, Feature, Ip, Join, NodeId, Points, Rejection, Reply, Settings,
     State,
 };
 
@@ -33,7 +32,7 @@ impl State {
     /// level.
     pub fn admission_mode(&self) -> AdmissionMode {
         // Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
-        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).admission_mode()
+        self.settings.next.as_ref().map_or(&self.settings.active, |(_, next)| next).admission_mode()
     }
 
     /// Whether a new key on another machine needs an invitation or an admission.
@@ -43,19 +42,19 @@ impl State {
 
     /// Whether a payout address is only for operators and its own keys. Like closing, hiding applies at once.
     pub fn hides_payout_addresses(&self) -> bool {
-        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).hide_payout_addresses == 1
+        self.settings.next.as_ref().map_or(&self.settings.active, |(_, next)| next).hide_payout_addresses == 1
     }
 
     /// Whether validators may send records to the node with this key. Supers fetch them for backups.
     pub fn may_read_records(&self, key: &NodeId) -> bool {
         let is_member = self.members.get(key).is_some_and(|member| member.retirement().is_none());
-        let serves_cluster = self.validators.get(key).is_some() || self.meta.has_seat(*key);
+        let serves_cluster = self.records.validators.get(key).is_some() || self.group.has_seat(*key);
         !self.is_closed() || serves_cluster || (is_member && self.check_key(key).is_ok())
     }
 
     /// All keys with a status, in ascending order.
     pub fn key_statuses(&self) -> impl Iterator<Item = (&NodeId, &KeyStatus)> {
-        self.wallets.iter().filter_map(|(key, wallet)| Some((key, wallet.status.as_deref()?)))
+        self.ledger.wallets.iter().filter_map(|(key, wallet)| Some((key, wallet.status.as_deref()?)))
     }
 
     /// The terms under which a key may join from `ip`; `None` if it is a member, or needs no invitation and has none.
@@ -92,23 +91,20 @@ impl State {
     }
 
     /// Gives a new member its terms, and uses up its admission and a use of its invitation.
-    pub(super) fn apply_terms(&mut self, join: &Join, terms: Terms, effects: &mut Effects) {
+    pub(super) fn apply_terms(&mut self, join: &Join, terms: Terms) {
         if self.key_status(&join.node).is_some() {
-            self.set_key_status(join.node, None, effects);
+            self.set_key_status(join.node, None);
         }
 
-        let now_ms = self.meta.stamp_ms.max(join.now_ms);
+        let now_ms = self.clock.stamp_ms.max(join.now_ms);
         let valid = join.invitation.filter(|digest| self.check_invitation(*digest, now_ms).is_ok());
-        if let Some(Permit { invitation: Some(invitation), used_by, is_spent, .. }) =
-            valid.and_then(|digest| self.permit_mut(digest))
-        {
-            invitation.used += 1;
-            (*used_by, *is_spent) = (Some(join.node), invitation.used == invitation.uses);
+        if let Some(digest) = valid {
+            self.access.use_invitation(digest, join.node);
         }
 
         // The endpoint may have been approved for another member since the terms were set.
         let endpoint = terms.endpoint.filter(|endpoint| self.check_endpoint(&join.node, endpoint).is_ok());
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         let Some(member) = self.members.get_mut(&join.node) else { return };
         member.profile.class = terms.class;
         member.profile.change_service(settled, |_, data| data.approved = endpoint);
@@ -119,7 +115,7 @@ impl State {
 
     /// Stores the owner of a member that is about to be removed. A key that has neither earned nor signed anything has no pay
     /// to protect, and keys cost nothing, so it leaves no trace.
-    pub(crate) fn remember_owner(&mut self, node: NodeId, effects: &mut Effects) {
+    pub(crate) fn remember_owner(&mut self, node: NodeId) {
         if !self.has(Feature::RemovedKeyKeepsOwner) {
             return;
         }
@@ -133,15 +129,15 @@ impl State {
         let owner = data.and_then(|data| data.key.as_ref());
         let owner = owner.map(|owner| OwnerKey { is_accepted: owner.is_accepted, ..OwnerKey::new(owner.key) });
         let former =
-            FormerMember { removed_ms: self.meta.stamp_ms, owner, payout_address: member.payout_address().cloned() };
-        self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), effects);
+            FormerMember { removed_ms: self.clock.stamp_ms, owner, payout_address: member.payout_address().cloned() };
+        self.ledger.set_former_member(node, Some(former), self.clock.stamp_ms);
     }
 
     /// Gives a key that was a member before the owner and the payout address that it had then, whatever its terms say.
     /// The caller stores the profile.
-    pub(crate) fn restore_owner(&mut self, node: NodeId, effects: &mut Effects) {
+    pub(crate) fn restore_owner(&mut self, node: NodeId) {
         let Some(FormerMember { owner, payout_address, .. }) = self.former_member(&node).cloned() else { return };
-        self.change_wallet(node, |wallet| wallet.former = None, effects);
+        self.ledger.set_former_member(node, None, self.clock.stamp_ms);
         let Some(member) = self.members.get_mut(&node) else { return };
         if owner.is_some() || payout_address.is_some() || member.profile.owner().is_some() {
             let data = member.profile.owner.get_or_insert_default();
@@ -150,31 +146,22 @@ impl State {
     }
 
     pub(crate) fn former_member(&self, key: &NodeId) -> Option<&FormerMember> {
-        self.wallets.get(key)?.former.as_deref()
+        self.ledger.wallets.get(key)?.former.as_deref()
     }
 
-    pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>, effects: &mut Effects) {
-        self.change_wallet(key, |wallet| wallet.status = status.map(Box::new), effects);
-    }
-
-    pub(crate) fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), effects: &mut Effects) {
-        let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
-        let wallet = self.wallets.entry(key).or_insert(empty);
-        change(wallet);
-        effects.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
+    pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>) {
+        self.ledger.set_key_status(key, status, self.clock.stamp_ms);
     }
 
     pub(crate) fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
         if terms.owner.is_some_and(|owner| Some(&owner) == node || NodeId::checked(owner.0).is_err()) {
-            return Err(Rejection::Malformed { what: "the owner: name a valid key other than the node's".into() });
+            return Err(Rejection::malformed("the owner: name a valid key other than the node's"));
         }
 
         let former = node.and_then(|node| self.former_member(node));
         let former_owner = former.map(|former| former.owner.as_ref().map(|owner| owner.key));
         if terms.owner.is_some() && former_owner.is_some_and(|owner| owner != terms.owner) {
-            let what = "the owner: this key was a member, and keeps the owner that it had; admit it without one, then its \
-                        owner can run `pingward owner set`";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Cure::AdmitWithoutOwner.of("the owner: this key was a member, and keeps the owner that it had"));
         }
 
         let nobody = NodeId([0; 32]);
@@ -206,7 +193,7 @@ impl State {
         let by_operators =
             self.key_statuses().filter(|(key, status)| *key != node && !matches!(status, KeyStatus::Replaced { .. }));
         // Each status is in a wallet, so the wallets of most networks need not be read.
-        if self.wallets.len() < KEY_STATUSES || by_operators.count() < KEY_STATUSES {
+        if self.ledger.wallets.len() < KEY_STATUSES || by_operators.count() < KEY_STATUSES {
             return Ok(());
         }
         Err(Rejection::Full { what: format!("the list of admitted and expelled keys: at most {KEY_STATUSES}") })
@@ -237,9 +224,7 @@ impl State {
             return Err(Rejection::Retired);
         }
         if is_member && *terms != Terms::default() {
-            let what =
-                "the key: it is a member already, and terms apply only to a new one; use `pingward nodes set`".into();
-            return Err(Rejection::Malformed { what });
+            return Err(Cure::SetNode.of("the key: it is a member already, and terms apply only to a new one"));
         }
 
         let status = KeyStatus::Admitted(terms.clone());
@@ -247,7 +232,7 @@ impl State {
             return Ok(Reply::Changed { count: 0 });
         }
         self.check_statuses_capacity(&node)?;
-        self.set_key_status(node, if is_member { None } else { Some(status) }, effects);
+        self.set_key_status(node, if is_member { None } else { Some(status) });
 
         let from = if is_expelled { "expelled" } else { "" }.into();
         let to = format!("admitted{}", terms.describe());
@@ -272,7 +257,7 @@ impl State {
 
         self.check_statuses_capacity(&node)?;
         let status = KeyStatus::Expelled { time_ms: decision.now_ms, reason: decision.reason.to_string() };
-        self.set_key_status(node, Some(status), effects);
+        self.set_key_status(node, Some(status));
         self.dequeue(node, effects);
         decision.log_change(ChangeSubject::Expulsion(node), String::new(), "expelled".into(), effects);
         Ok(Reply::Changed { count: 1 })
@@ -288,12 +273,11 @@ impl State {
         let no_member = self.no_member(&node);
         let member = self.members.get_mut(&node).ok_or(no_member)?;
         let from = member.profile.class;
-        if from == class && self.meta.level.has(Feature::IdempotentOperations) {
+        if from == class && self.settings.level.has(Feature::IdempotentOperations) {
             return Ok(Reply::Changed { count: 0 });
         }
 
         member.profile.class = class;
-        effects.store_profile(node, member);
         decision.log_change(ChangeSubject::Class(node), from.to_string(), class.to_string(), effects);
         Ok(Reply::Changed { count: u64::from(from != class) })
     }

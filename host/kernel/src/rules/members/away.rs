@@ -5,7 +5,7 @@
 //! member that stays away is not stored again in each round, and a jump of the cluster's time changes nothing.
 
 use crate::model::members::{Absence, Member, QueueState};
-use crate::{Effects, Feature, NodeId, RoundRecord, Standing, State};
+use crate::{Feature, NodeId, RoundRecord, Standing, State};
 
 impl State {
     /// Whether a follower is out of the queue by its owner's choice, and without declared maintenance.
@@ -20,12 +20,12 @@ impl State {
     }
 
     /// Counts a round, before its settlement changes the queue.
-    pub(crate) fn count_time_away(&mut self, record: &RoundRecord, effects: &mut Effects) {
-        if self.members.len() == self.queue.len() || !self.has(Feature::TimeAway) {
+    pub(crate) fn count_time_away(&mut self, record: &RoundRecord) {
+        if self.members.len() == self.members.queue.len() || !self.has(Feature::TimeAway) {
             return;
         }
 
-        let clock_ms = self.meta.away_clock_ms.unwrap_or(0);
+        let clock_ms = self.members.away_clock_ms.unwrap_or(0);
         let has_changed = |(node, member): &(&NodeId, &Member)| {
             member.hot.away.is_running != self.is_away(node, member, record.now_ms)
         };
@@ -33,12 +33,11 @@ impl State {
         for node in changed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.hot.away = member.hot.away.toggled(clock_ms);
-            effects.store_hot(member.profile.number);
         }
 
         let could_return = !record.guard_result.is_suspect() && self.check_queue_capacity(false, false).is_ok();
         if could_return {
-            self.meta.away_clock_ms = Some(clock_ms.saturating_add(self.meta.settings.interval_ms));
+            self.members.advance_away_clock(self.settings.active.interval_ms);
         }
     }
 }

@@ -50,7 +50,7 @@ impl State {
 
         let condition = match member.lasting_outage().map(|outage| outage.kind) {
             None => Condition::Unobserved,
-            Some(_) if self.is_in_maintenance(member, self.meta.settled_ms) => Condition::Maintenance,
+            Some(_) if self.is_in_maintenance(member, self.rounds.settled_ms) => Condition::Maintenance,
             Some(OutageKind::Down) => Condition::Down,
             Some(OutageKind::Doubtful | OutageKind::Maintenance) => Condition::Doubtful,
         };
@@ -62,13 +62,14 @@ impl State {
         if member.hot.queue_state.is_queued() {
             return member.hot.last_seen.map_or_else(|| of_member(self, member), |seen| seen.facts);
         }
-        self.facts_outside_queue(member, self.meta.settled_ms)
+        self.facts_outside_queue(member, self.rounds.settled_ms)
     }
 
     fn facts_in_queue(&self, report: &Report, at: usize, member: &Member, now_ms: u64) -> RoundFacts {
         let mut facts = RoundFacts::of(report, at, self.is_in_maintenance(member, now_ms));
         // A goodbye can be committed between the merge and the settlement, which then does not judge the member.
-        if facts.observation != Observation::Served && facts.excuse.is_none() && is_leaving(member, self.meta.settled) {
+        if facts.observation != Observation::Served && facts.excuse.is_none() && is_leaving(member, self.rounds.settled)
+        {
             facts.excuse = Some(Excuse { kind: ExcuseKind::Leaving, until: None });
         }
         if facts.condition == Condition::Doubtful && member.profile.open_outages().is_some_and(Outages::is_surely_down)
@@ -117,7 +118,7 @@ impl State {
         let mut outages = Vec::new();
         let mut all = ConditionCounts::default();
         let mut inactive = ConditionCounts::default();
-        let mut queued = Vec::with_capacity(self.queue.len());
+        let mut queued = Vec::with_capacity(self.members.queue.len());
 
         for (node, member) in self.members.iter() {
             let facts = if member.hot.queue_state.is_queued() {
@@ -154,13 +155,12 @@ impl State {
         }
 
         // The settlement stores all members of the queue.
-        let members = self.members.values_mut().filter(|member| member.hot.queue_state.is_queued());
-        for (member, seen) in members.zip(queued) {
+        for (member, seen) in self.members.queued_mut().zip(queued) {
             member.hot.last_seen = Some(seen);
         }
 
         if records_outages {
-            self.store_outages(outages, effects);
+            self.store_outages(outages);
             recorded.all = Some(all);
         }
 
@@ -177,8 +177,8 @@ impl State {
     /// The length of the round that is settled at this time. It is the interval, because a pause of the supers shows nothing
     /// about members. Only the last round before shorter ones ends early.
     fn round_length_ms(&self, now_ms: u64) -> u32 {
-        let passed_ms = now_ms.saturating_sub(self.meta.settled_ms);
-        let length_ms = passed_ms.max(self.shortest_settings().interval_ms).min(self.meta.settings.interval_ms);
+        let passed_ms = now_ms.saturating_sub(self.rounds.settled_ms);
+        let length_ms = passed_ms.max(self.shortest_settings().interval_ms).min(self.settings.active.interval_ms);
         u32::try_from(length_ms).unwrap_or(u32::MAX)
     }
 }

@@ -7,7 +7,7 @@
 use crate::base::limits::{GOODBYE_WAIT_MS, GOODBYE_WINDOW_MS, GOODBYES};
 use crate::model::members::{Absence, Hot, Profile, QueueState};
 use crate::model::rounds::{Report, bit};
-use crate::{Effects, Feature, Leave, Meta, NodeId, Rejection, Reply, State};
+use crate::{Feature, Leave, NodeId, Rejection, Reply, State};
 
 /// The cluster's answer to a goodbye.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl State {
         matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
     }
 
-    pub(crate) fn leave(&mut self, leave: &Leave, effects: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn leave(&mut self, leave: &Leave) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(leave.now_ms);
         let can_leave = self.can_leave(&leave.node);
         let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
@@ -53,14 +53,12 @@ impl State {
         member.profile.count_goodbye(now_ms)?;
         if member.hot.queue_state == QueueState::Entering {
             member.hot.queue_state = QueueState::Out;
-            member.hot.left_at = self.meta.settled;
-            self.meta.release_join(member);
+            member.hot.left_at = self.rounds.settled;
+            self.release_join(&leave.node);
         } else {
             member.hot.queue_state = QueueState::Leaving;
         }
 
-        effects.store_profile(leave.node, member);
-        effects.store_hot(member.profile.number);
         Ok(Reply::Done)
     }
 }
@@ -90,13 +88,13 @@ pub(crate) struct SuperOutage {
 
 impl SuperOutage {
     /// `meta` must have the seats from before the report's round.
-    pub(crate) fn of(report: &Report, meta: &Meta) -> Option<Self> {
+    pub(crate) fn of(report: &Report, state: &State) -> Option<Self> {
         let mut seats = 0;
         let mut steady = 0;
         let mut reopened = 0;
         let mut is_new = false;
         // A super that has never reported had no followers.
-        for row in meta.seats.iter().filter(|row| row.open_since_ms != 0) {
+        for row in state.group.seats.iter().filter(|row| row.open_since_ms != 0) {
             let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) else { continue };
             let has_reopened = seat.open_since_ms != row.open_since_ms;
             // A goodbye outlasts a shorter pause.
@@ -108,7 +106,7 @@ impl SuperOutage {
             is_new |= !is_steady && (seat.reported || row.reported);
         }
 
-        if meta.level.has(Feature::LeaveAfterOutage) && is_new && steady * 2 <= seats {
+        if state.settings.level.has(Feature::LeaveAfterOutage) && is_new && steady * 2 <= seats {
             Some(Self { reopened })
         } else {
             None
@@ -218,14 +216,15 @@ mod tests {
 
     #[test]
     fn the_failure_of_a_minority_is_no_outage() {
-        let mut meta = cluster().state.meta;
+        let mut state = cluster().state;
         let seats = || (0..3).map(crate::Seat);
-        meta.seats = seats().map(|seat| crate::model::rounds::SeatRow { seat, ..meta.seats[0].clone() }).collect();
+        state.group.for_test().seats =
+            seats().map(|seat| crate::model::rounds::SeatRow { seat, ..state.group.seats[0].clone() }).collect();
         for failed in 0..=3 {
             let of =
                 |seat: crate::Seat| SeatReport { seat, reported: seat.0 >= failed, ..SeatReport::flawless(Vec::new()) };
             let report = Report { seats: seats().map(of).collect(), ..Report::default() };
-            assert_eq!(SuperOutage::of(&report, &meta).is_some(), failed >= 2);
+            assert_eq!(SuperOutage::of(&report, &state).is_some(), failed >= 2);
         }
     }
 

@@ -12,23 +12,21 @@ use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::model::checks::Service;
 use crate::model::members::outages::Outages;
 use crate::model::members::{
-    Absence, AdmissionError, Hello, HelloRejection, Member, NetworkGroup, Profile, QueueState, Terms, is_printable,
-    network,
+    Absence, AdmissionError, Hello, HelloRejection, Member, Profile, QueueState, Terms, is_printable, network,
 };
 use crate::rules::standing::ban::Ban;
 use crate::{
-    Effects, Feature, FeatureLevel, Ip, Join, MemberNumber, Meta, NodeId, ProtocolVersion, Rejection, Reply,
-    ReportOutdated, RoundId, State, is_name,
+    Effects, Feature, FeatureLevel, Ip, Join, NodeId, ProtocolVersion, Rejection, Reply, ReportOutdated, RoundId,
+    State, is_name,
 };
 
 impl State {
     /// Checks a hello. `Ok(true)`: the node must first join through the log. `Ok(false)`: the node is in the queue or
     /// entering it, and the hello has no new data.
     pub fn check_hello(&self, hello: &Hello) -> Result<bool, HelloRejection> {
-        let meta = &self.meta;
         let join = &hello.join;
-        let ours = meta.cluster.to_string();
-        if hello.cluster != ours && hello.cluster != meta.cluster.id {
+        let ours = self.group.cluster.to_string();
+        if hello.cluster != ours && hello.cluster != self.group.cluster.id {
             return Err(HelloRejection::WrongCluster { ours, ancestors: self.ancestors_for(&hello.cluster) });
         }
 
@@ -37,18 +35,18 @@ impl State {
             return Err(HelloRejection::Retired);
         }
         self.terms_at_super(join, hello.advertises_loopback).map_err(HelloRejection::NotAdmitted)?;
-        if !meta.settings.accept_versions.accepts(join.version) {
-            return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
+        if !self.settings.active.accept_versions.accepts(join.version) {
+            return Err(HelloRejection::Outdated { accept: self.settings.active.accept_versions.to_string() });
         }
         if let Some(member) = existing
-            && let Some(Ban { until, .. }) = member.active_ban(meta.settled)
+            && let Some(Ban { until, .. }) = member.active_ban(self.rounds.settled)
         {
             let until_ms = self.round_end_ms(until);
             let reason = member.profile.reason.clone();
             return Err(HelloRejection::Banned { until, until_ms, reason });
         }
 
-        if meta.settings.requires_declared_port() {
+        if self.settings.active.requires_declared_port() {
             if join.port != hello.source_port {
                 return Err(HelloRejection::PortMismatch { declared: join.port, seen: hello.source_port });
             }
@@ -61,15 +59,15 @@ impl State {
             return Err(HelloRejection::Busy { retry_ms });
         }
         match self.check_join(join) {
-            Ok(()) => Ok(existing.is_none_or(|member| member.is_changed_by(join, self.meta.level))),
+            Ok(()) => Ok(existing.is_none_or(|member| member.is_changed_by(join, self.settings.level))),
             Err(Rejection::WrongRole) => Err(HelloRejection::WrongRole),
-            Err(Rejection::SlowDown) => Err(HelloRejection::SlowDown { retry_ms: meta.settings.interval_ms }),
+            Err(Rejection::SlowDown) => Err(HelloRejection::SlowDown { retry_ms: self.settings.active.interval_ms }),
             Err(Rejection::Full { what }) => {
-                Err(HelloRejection::Full { what, retry_ms: full_retry_ms(meta.settings.interval_ms) })
+                Err(HelloRejection::Full { what, retry_ms: full_retry_ms(self.settings.active.interval_ms) })
             }
-            Err(Rejection::Malformed { what }) => Err(HelloRejection::Malformed { what }),
+            Err(Rejection::Malformed { what, .. }) => Err(HelloRejection::Malformed { what }),
             // The checks above cover every other reason to reject a join.
-            Err(_) => Err(HelloRejection::Busy { retry_ms: meta.settings.interval_ms }),
+            Err(_) => Err(HelloRejection::Busy { retry_ms: self.settings.active.interval_ms }),
         }
     }
 
@@ -83,15 +81,15 @@ impl State {
             ip,
             port: 0,
             rest: None,
-            now_ms: self.meta.stamp_ms,
+            now_ms: self.clock.stamp_ms,
             service: None,
             invitation: None,
         };
 
-        let group = self.update_network_group(&join);
+        let group = self.members.enter_network(&join.node, &join.ip);
         self.add_member(&join, group, join.now_ms);
         if let Some(member) = self.members.get_mut(&node) {
-            member.hot.left_at = self.meta.settled;
+            member.hot.left_at = self.rounds.settled;
         }
     }
 
@@ -105,12 +103,12 @@ impl State {
         if self.is_next_key(&join.node) {
             return Ok(None);
         }
-        let now_ms = self.meta.stamp_ms.max(join.now_ms);
+        let now_ms = self.clock.stamp_ms.max(join.now_ms);
         self.check_admission(&join.node, &join.ip, advertises_loopback, join.invitation, now_ms)
     }
 
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {
-        if self.meta.has_seat(join.node) || self.validators.get(&join.node).is_some() {
+        if self.group.has_seat(join.node) || self.records.validators.get(&join.node).is_some() {
             return Err(Rejection::WrongRole);
         }
         // Nobody has the key of a listed member.
@@ -128,7 +126,7 @@ impl State {
         }
 
         let existing = self.members.get(&join.node);
-        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
+        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.rounds.settled)) {
             return Err(Rejection::Banned { until, reason: reason.into() });
         }
         self.check_join_limits(join, existing)
@@ -136,23 +134,21 @@ impl State {
 
     fn check_join_fields(&self, join: &Join) -> Result<(), Rejection> {
         if !join.name.is_empty() && !is_name(&join.name) {
-            return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
+            return Err(Rejection::malformed("the name: use at most 32 characters of a-z, 0-9 and -"));
         }
         if !is_printable(&join.software, 32) {
-            return Err(Rejection::Malformed {
-                what: "the software version: use at most 32 printable characters".into(),
-            });
+            return Err(Rejection::malformed("the software version: use at most 32 printable characters"));
         }
         if !join.rest.as_ref().is_none_or(|rest| is_printable(rest, PONG_ADDRESS_CHARS)) {
-            return Err(Rejection::Malformed { what: "the REST address: use at most 64 printable characters".into() });
+            return Err(Rejection::malformed("the REST address: use at most 64 printable characters"));
         }
-        if let Some(service) = join.service_at(self.meta.level)
-            && let Err(error) = service.check().and_then(|()| service.check_level(self.meta.level))
+        if let Some(service) = join.service_at(self.settings.level)
+            && let Err(error) = service.check().and_then(|()| service.check_level(self.settings.level))
         {
-            return Err(Rejection::Malformed { what: format!("the service: {error}") });
+            return Err(Rejection::malformed(format!("the service: {error}")));
         }
 
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         if !settings.accept_versions.accepts(join.version) {
             return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
         }
@@ -175,7 +171,7 @@ impl State {
         }
 
         if existing
-            .is_some_and(|member| member.is_changed_by(join, self.meta.level) && self.is_over_hello_limit(member))
+            .is_some_and(|member| member.is_changed_by(join, self.settings.level) && self.is_over_hello_limit(member))
         {
             return Err(Rejection::SlowDown);
         }
@@ -185,7 +181,7 @@ impl State {
     /// Whether the member has used up its hellos for this round.
     fn is_over_hello_limit(&self, member: &Member) -> bool {
         let (round, hellos) = member.profile.hellos;
-        round.0 == self.meta.settled.0 && hellos >= HELLOS_ROUND
+        round.0 == self.rounds.settled.0 && hellos >= HELLOS_ROUND
     }
 
     /// Whether a [`ReportOutdated`] must go through the log, for a node with a version that is not accepted. This is
@@ -202,13 +198,13 @@ impl State {
     /// `is_new`: whether it needs a new row in the table. `returns`: whether it returns after a restore, which does not
     /// count as a join.
     pub(super) fn check_queue_capacity(&self, is_new: bool, returns: bool) -> Result<(), Rejection> {
-        let settings = &self.meta.settings;
-        let returned = self.meta.restored.as_ref().map_or(0, |restored| restored.returned);
-        let entering = u64::from(self.meta.joins).saturating_add(u64::from(returned));
-        if (self.queue.len() as u64).saturating_add(entering) >= settings.members {
+        let settings = &self.settings.active;
+        let returned = self.restores.history.as_ref().map_or(0, |restored| restored.returned);
+        let entering = u64::from(self.members.joins).saturating_add(u64::from(returned));
+        if (self.members.queue.len() as u64).saturating_add(entering) >= settings.members {
             return Err(Rejection::Full { what: format!("the queue: {} members", settings.members) });
         }
-        if !returns && u64::from(self.meta.joins) >= settings.joins_round {
+        if !returns && u64::from(self.members.joins) >= settings.joins_round {
             return Err(Rejection::SlowDown);
         }
 
@@ -223,8 +219,8 @@ impl State {
     fn check_network_joins(&self, network: Network) -> Result<(), Rejection> {
         let groups = self.groups_in(network);
         let is_inside = |index: u32| groups.clone().any(|group| group.index == index);
-        let joins = self.meta.group_joins.iter().filter(|(index, _)| is_inside(*index));
-        if joins.map(|(_, joins)| u64::from(*joins)).sum::<u64>() >= self.meta.settings.joins_group_round {
+        let joins = self.members.group_joins.iter().filter(|(index, _)| is_inside(*index));
+        if joins.map(|(_, joins)| u64::from(*joins)).sum::<u64>() >= self.settings.active.joins_group_round {
             return Err(Rejection::SlowDown);
         }
         Ok(())
@@ -235,14 +231,14 @@ impl State {
         self.check_join(join)?;
         let terms = self.terms_for(join).map_err(Rejection::Admission)?.cloned();
 
-        let settled = self.meta.settled;
-        let level = self.meta.level;
+        let settled = self.rounds.settled;
+        let level = self.settings.level;
         let existing = self.members.get(&join.node);
         let returns = returns_after_removal(existing);
         let uses_group_join = enters_queue(existing) && !returns || changes_network(existing, &join.ip);
-        let group = self.update_network_group(join);
+        let group = self.members.enter_network(&join.node, &join.ip);
         if uses_group_join {
-            self.count_group_join(group);
+            self.members.count_group_join(group, 1);
         }
 
         let new = !self.members.contains_key(&join.node);
@@ -250,14 +246,13 @@ impl State {
             self.add_member(join, group, now_ms);
         }
         if let Some(terms) = terms {
-            self.apply_terms(join, terms, effects);
+            self.apply_terms(join, terms);
         }
         if new {
-            self.restore_owner(join.node, effects);
+            self.restore_owner(join.node);
         }
 
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
-        let number = member.profile.number;
         let was_out = member.hot.queue_state.is_out();
         member.apply_join(join, group, settled, level);
         member.profile.count_hello(settled);
@@ -271,15 +266,11 @@ impl State {
             }
             QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
         }
-        effects.store_profile(join.node, member);
-        effects.store_hot(number);
 
         if was_out {
-            let entering = match &mut self.meta.restored {
-                Some(restored) if returns => &mut restored.returned,
-                Some(_) | None => &mut self.meta.joins,
-            };
-            *entering = entering.saturating_add(1);
+            if !(returns && self.restores.count_return(1)) {
+                self.members.count_join(1);
+            }
             self.end_ban(join.node, now_ms, effects);
         }
         Ok(Reply::Joined { new })
@@ -287,14 +278,10 @@ impl State {
 
     /// Adds a new member, out of the queue.
     pub(crate) fn add_member(&mut self, join: &Join, group: u32, now_ms: u64) {
-        let settled = self.meta.settled;
-        let number = self.meta.next_number;
-        self.meta.next_number = MemberNumber(number.0.saturating_add(1));
-        self.numbers.insert(number, join.node);
-        self.network_members.insert((network(&join.ip), number));
+        let settled = self.rounds.settled;
 
         let profile = Profile {
-            number,
+            number: self.members.next_number,
             name: join.name.clone(),
             version: join.version,
             software: join.software.clone(),
@@ -323,57 +310,14 @@ impl State {
             last_ban: None,
             ban_terms: None,
         };
-        self.members.insert(join.node, Member::new(profile));
+        self.members.add(join.node, profile);
     }
 
-    /// Moves the member from its old network group to that of its address. Returns the index of the new group.
-    pub(crate) fn update_network_group(&mut self, join: &Join) -> u32 {
-        let to = network(&join.ip);
-        if let Some(member) = self.members.get(&join.node) {
-            let from = network(&member.profile.ip);
-            if from == to {
-                return member.profile.network_group;
-            }
-
-            let number = member.profile.number;
-            self.leave_network_group(from, number);
-            self.network_members.insert((to, number));
-        }
-
-        let next_index = self.group_indexes.last().map_or(0, |index| index.saturating_add(1));
-        let group = self.network_groups.entry(to).or_insert(NetworkGroup { index: next_index, members: 0 });
-        group.members += 1;
-        self.group_indexes.insert(group.index);
-        group.index
-    }
-
-    fn count_group_join(&mut self, index: u32) {
-        match self.meta.group_joins.iter_mut().find(|(group, _)| *group == index) {
-            Some((_, joins)) => *joins = joins.saturating_add(1),
-            None => self.meta.group_joins.push((index, 1)),
-        }
-    }
-
-    pub(crate) fn leave_network_group(&mut self, network: Ip, number: MemberNumber) {
-        self.network_members.remove(&(network, number));
-        if let Some(group) = self.network_groups.get_mut(&network) {
-            group.members -= 1;
-            if group.members == 0 {
-                self.group_indexes.remove(&group.index);
-                self.network_groups.remove(&network);
-            }
-        }
-    }
-
-    pub(crate) fn mark_outdated(
-        &mut self,
-        outdated: &ReportOutdated,
-        effects: &mut Effects,
-    ) -> Result<Reply, Rejection> {
+    pub(crate) fn mark_outdated(&mut self, outdated: &ReportOutdated) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(outdated.now_ms);
         let node = outdated.node;
         let version = outdated.version;
-        let accept = &self.meta.settings.accept_versions;
+        let accept = &self.settings.active.accept_versions;
         if accept.accepts(version) {
             return Ok(Reply::Done);
         }
@@ -389,35 +333,31 @@ impl State {
         }
 
         member.profile.version = version;
-        member.profile.count_hello(self.meta.settled);
-        if member.hot.queue_state == QueueState::Entering {
-            member.hot.left_at = self.meta.settled;
-            self.meta.release_join(member);
-        }
+        member.profile.count_hello(self.rounds.settled);
+        let was_entering = member.hot.queue_state == QueueState::Entering;
         member.hot.queue_state = match member.hot.queue_state {
             QueueState::Queued | QueueState::Leaving | QueueState::Outdated => QueueState::Outdated,
             QueueState::Entering | QueueState::Out | QueueState::OutOutdated => QueueState::OutOutdated,
         };
 
-        effects.store_profile(node, member);
-        effects.store_hot(member.profile.number);
+        if was_entering {
+            member.hot.left_at = self.rounds.settled;
+            self.release_join(&node);
+        }
         Ok(Reply::Done)
     }
 }
 
-impl Meta {
+impl State {
     /// Subtracts the join of a member that does not enter the queue after all. Otherwise one key that joins and leaves
     /// repeatedly would use up the joins of all others.
-    pub(crate) fn release_join(&mut self, member: &Member) {
-        if let Some(restored) = self.restored.as_mut().filter(|_| member.hot.absence == Absence::RemovedBySupers) {
-            restored.returned = restored.returned.saturating_sub(1);
-            return;
-        }
-
-        self.joins = self.joins.saturating_sub(1);
-        if let Some((_, joins)) = self.group_joins.iter_mut().find(|(index, _)| *index == member.profile.network_group)
-        {
-            *joins = joins.saturating_sub(1);
+    pub(crate) fn release_join(&mut self, node: &NodeId) {
+        let Some(member) = self.members.get(node) else { return };
+        let is_return = member.hot.absence == Absence::RemovedBySupers;
+        let group = member.profile.network_group;
+        if !(is_return && self.restores.count_return(-1)) {
+            self.members.count_join(-1);
+            self.members.count_group_join(group, -1);
         }
     }
 }

@@ -15,7 +15,7 @@ pub mod wanted;
 
 impl From<LabelError> for Rejection {
     fn from(error: LabelError) -> Self {
-        Self::Malformed { what: format!("the labels: {error}") }
+        Self::malformed(format!("the labels: {error}"))
     }
 }
 
@@ -71,19 +71,19 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let before = self.members.get(&node).ok_or_else(|| self.no_member(&node))?.own_labels();
-        let after = before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.meta.level)?;
+        let after =
+            before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.settings.level)?;
         if after == before {
             return Ok(Reply::Changed { count: 0 });
         }
         decision.log_change(ChangeSubject::Labels(node), before.to_string(), after.to_string(), effects);
-        self.store_labels(node, after, effects);
+        self.store_labels(node, after);
         Ok(Reply::Changed { count: 1 })
     }
 
-    fn store_labels(&mut self, node: NodeId, labels: Labels, effects: &mut Effects) {
+    fn store_labels(&mut self, node: NodeId, labels: Labels) {
         if let Some(member) = self.members.get_mut(&node) {
             member.profile.labels = Some(labels).filter(|labels| !labels.is_empty());
-            effects.store_profile(node, member);
         }
     }
 }

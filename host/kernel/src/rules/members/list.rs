@@ -9,7 +9,7 @@
 
 use crate::base::hasher::Hasher;
 use crate::model::members::{Member, OwnerChange, Profile, QueueState};
-use crate::{ChangeSubject, ClusterEvent, Decision, Effects, Ip, NodeId, Rejection, Reply, State};
+use crate::{ChangeSubject, ClusterEvent, Cure, Decision, Effects, Ip, NodeId, Rejection, Reply, State};
 
 pub mod apply;
 mod banned_servers;
@@ -83,19 +83,19 @@ impl State {
     pub fn enters_from_list(&self, node: &NodeId, member: &Member) -> bool {
         member.hot.queue_state.is_out()
             && member.is_on_list()
-            && member.active_ban(self.meta.settled).is_none()
+            && member.active_ban(self.rounds.settled).is_none()
             && self.check_key(node).is_ok()
     }
 
     /// Does for listed members what a hello does for others: after a sync, a ban, an expulsion or a restore, they enter the queue.
     pub(super) fn queue_listed_members(&mut self, effects: &mut Effects) {
-        if self.members.len() == self.queue.len() {
+        if self.members.len() == self.members.queue.len() {
             return;
         }
 
         let entering = self.members.iter().filter(|(node, member)| self.enters_from_list(node, member));
         for node in entering.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.end_ban(node, self.meta.stamp_ms, effects);
+            self.end_ban(node, self.clock.stamp_ms, effects);
             if let Some(member) = self.members.get_mut(&node) {
                 member.hot.queue_state = QueueState::Entering;
             }
@@ -128,9 +128,11 @@ impl State {
         let member = self.members.get(node).ok_or_else(|| self.no_member(node))?;
         let what = match member.owner_key() {
             Some(key) if key == *owner => return Ok(false),
-            Some(_) => "the node: it has an owner already, and only that key can pass it on, with `pingward owner set`",
+            Some(_) => {
+                return Err(Cure::PassOwnerOn.of("the node: it has an owner already, and only that key can pass it on"));
+            }
             None if !member.is_listed() => {
-                "the node: it runs a follower, whose key sets an owner with `pingward owner set`"
+                return Err(Cure::SetOwner.of("the node: it runs a follower, whose key sets an owner"));
             }
             None if member.is_dropped() => DROPPED,
             None if owner == node || NodeId::checked(owner.0).is_err() => {
@@ -144,7 +146,7 @@ impl State {
                 return Ok(true);
             }
         };
-        Err(Rejection::Malformed { what: what.into() })
+        Err(Rejection::malformed(what))
     }
 }
 

@@ -42,13 +42,13 @@ impl State {
     }
 
     fn requested_window(&self, request: &WindowRequest, now_ms: u64) -> Result<Window, MaintenanceError> {
-        let start_ms = maintenance::check_start(request.start_ms, now_ms, &self.meta)?;
+        let start_ms = maintenance::check_start(request.start_ms, now_ms, self)?;
         let duration_ms = match request.end {
             WindowEnd::At(end_ms) => end_ms.saturating_sub(start_ms),
             WindowEnd::After(duration_ms) => duration_ms,
         };
 
-        let min_ms = self.meta.settings.interval_ms;
+        let min_ms = self.settings.active.interval_ms;
         if duration_ms == 0 {
             return Err(MaintenanceError::EndsBeforeStart { start_ms });
         }
@@ -81,7 +81,7 @@ impl State {
 
         let mut changes = Vec::new();
         for (node, windows) in changed {
-            self.set_operator_windows(node, windows, effects);
+            self.set_operator_windows(node, windows);
             let declared = OperatorWindow { window, reason: reason.into() };
             changes.push((node, OwnerChange::OperatorMaintenanceDeclared(declared)));
         }
@@ -126,7 +126,7 @@ impl State {
     /// does not cancel next week's window.
     fn is_to_end(&self, window: Window, choice: WindowChoice, now_ms: u64) -> bool {
         let is_chosen = if choice == WindowChoice::default() {
-            window.start_ms <= maintenance::default_start_ms(now_ms, &self.meta)
+            window.start_ms <= maintenance::default_start_ms(now_ms, self)
         } else {
             choice.start_ms.is_none_or(|ms| ms == window.start_ms) && choice.end_ms.is_none_or(|ms| ms == window.end_ms)
         };
@@ -153,22 +153,16 @@ impl State {
                 let ended = OperatorWindow { window: ended.window, reason: decision.reason.into() };
                 changes.push((node, OwnerChange::OperatorMaintenanceEnded(ended)));
             }
-            self.set_operator_windows(node, windows, effects);
+            self.set_operator_windows(node, windows);
         }
         announce(changes, now_ms, effects);
         Ok(Reply::Changed { count })
     }
 
     /// Returns whether the node is a member.
-    pub(crate) fn set_operator_windows(
-        &mut self,
-        node: NodeId,
-        windows: Vec<OperatorWindow>,
-        effects: &mut Effects,
-    ) -> bool {
+    pub(crate) fn set_operator_windows(&mut self, node: NodeId, windows: Vec<OperatorWindow>) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         member.profile.operator_windows = Some(windows).filter(|windows| !windows.is_empty());
-        effects.store_profile(node, member);
         true
     }
 }

@@ -9,7 +9,7 @@ use crate::model::checks::Verdict;
 use crate::model::members::outages::{CONFIRMING_ROUNDS, Outages};
 use crate::model::members::{Absence, Member, Outage, OutageCause, OutageKind, OutageRow, QueueState};
 use crate::model::rounds::{Condition, ExcuseKind, Observation, Report, RoundFacts};
-use crate::{Digest, Effects, NodeId, RowWrite, Standing, State};
+use crate::{Digest, Effects, NodeId, Standing, State};
 
 mod banned;
 mod spot;
@@ -47,7 +47,7 @@ impl Outages {
 
     fn store(&mut self, node: &NodeId, member: &Member, now_ms: u64, effects: &mut Effects) {
         let Some(outage) = self.surplus.take() else { return };
-        effects.writes.push(RowWrite::Outage(Box::new(OutageRow {
+        effects.add_outage(OutageRow {
             index: effects.index,
             number: member.profile.number,
             node: *node,
@@ -55,7 +55,7 @@ impl Outages {
             outage,
             previous: self.last_row.replace(effects.index),
             stored_ms: now_ms,
-        })));
+        });
     }
 }
 
@@ -104,8 +104,8 @@ impl State {
         let before = member.profile.outages.as_deref();
         let mut outages = before.cloned().unwrap_or_default();
         // The last settlement is long ago if the supers were down.
-        let start_ms = self.meta.settled_ms.max(now_ms.saturating_sub(self.meta.settings.interval_ms));
-        let failed_ms = outages.unobserved_ms.take().unwrap_or(u64::MAX).min(self.meta.settled_ms);
+        let start_ms = self.rounds.settled_ms.max(now_ms.saturating_sub(self.settings.active.interval_ms));
+        let failed_ms = outages.unobserved_ms.take().unwrap_or(u64::MAX).min(self.rounds.settled_ms);
 
         match sign {
             Sign::Nothing => outages.unobserved_ms = outages.lasting.as_ref().map(|_| failed_ms),
@@ -126,11 +126,10 @@ impl State {
         if before == Some(&outages) { None } else { Some(outages) }
     }
 
-    pub(super) fn store_outages(&mut self, changed: Vec<(NodeId, Outages)>, effects: &mut Effects) {
+    pub(super) fn store_outages(&mut self, changed: Vec<(NodeId, Outages)>) {
         for (node, outages) in changed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.profile.outages = Some(Box::new(outages));
-            effects.store_profile(node, member);
         }
     }
 
@@ -171,7 +170,7 @@ impl State {
 
         let served_ms = self.last_served_ms(member);
         // An earlier release has recorded no outage for a member that was down already.
-        let is_older = member.profile.outages.is_none() && member.hot.last_up < self.meta.settled;
+        let is_older = member.profile.outages.is_none() && member.hot.last_up < self.rounds.settled;
         outages.lasting = Some(Outage {
             round: round.report.round,
             from_ms: if is_older { served_ms.unwrap_or(member.profile.joined_ms).min(start_ms) } else { start_ms },

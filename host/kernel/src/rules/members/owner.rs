@@ -44,7 +44,7 @@ impl State {
         // Without this rule, the rejection names its level for every action, as in earlier releases.
         self.require(Feature::OwnerRequests)?;
         self.require(request.action.feature())?;
-        let now_ms = self.meta.stamp_ms.max(request.now_ms);
+        let now_ms = self.clock.stamp_ms.max(request.now_ms);
         if self.has_effect_already(request) {
             return Ok(None);
         }
@@ -59,14 +59,14 @@ impl State {
         let signed = request.signed();
         let sequence = member.sequence(signer != request.node);
         let receipts = sequence.receipts.as_ref();
-        if let Some(first) = signed.first_answer(receipts, &self.meta, now_ms) {
+        if let Some(first) = signed.first_answer(receipts, &self.clock, now_ms) {
             return first.map(|_| None);
         }
         if let Some(last) = sequence.last.filter(|last| request.sequence <= *last) {
             let is_retry = (last, sequence.action) == (request.sequence, signed.content);
             return if is_retry { Ok(None) } else { Err(Rejection::StaleSequence { next: sequence.next() }) };
         }
-        signed.check_validity(sequence.last.unwrap_or(0), receipts, self.meta.level, now_ms)?;
+        signed.check_validity(sequence.last.unwrap_or(0), receipts, self.settings.level, now_ms)?;
 
         // The last points of a retired member may still wait for a payout.
         if member.retirement().is_some() && !matches!(request.action, OwnerAction::SetPayoutAddress { .. }) {
@@ -74,7 +74,7 @@ impl State {
         }
 
         let change = self.owner_change(request, member, now_ms)?;
-        if sequence.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
+        if sequence.requests_since(self.rounds.settled) >= OWNER_REQUESTS_ROUND {
             return Err(Rejection::SlowDown);
         }
         Ok(Some(change))
@@ -84,7 +84,7 @@ impl State {
     fn owner_change(&self, request: &OwnerRequest, member: &Member, now_ms: u64) -> Result<OwnerChange, Rejection> {
         let change = match &request.action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
-                let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta);
+                let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, self);
                 OwnerChange::MaintenanceDeclared(window.map_err(Rejection::Maintenance)?)
             }
             OwnerAction::EndMaintenance { start_ms } => {
@@ -92,12 +92,12 @@ impl State {
                 OwnerChange::MaintenanceEnded(window.map_err(Rejection::Maintenance)?)
             }
             OwnerAction::Retire { reason } => {
-                check_public_reason(reason, REASON_CHARS, self.meta.level)?;
+                check_public_reason(reason, REASON_CHARS, self.settings.level)?;
                 let paid = if self.keeps_points_at_retirement(member) { Points::ZERO } else { member.hot.earned };
                 OwnerChange::Retired(Retirement { time_ms: now_ms, reason: reason.clone(), paid })
             }
             OwnerAction::Object { reason } => {
-                OwnerChange::Objection(Box::new(member.new_objection(reason, &self.meta, now_ms)?))
+                OwnerChange::Objection(Box::new(member.new_objection(reason, self, now_ms)?))
             }
             OwnerAction::SetOwner { owner }
                 if *owner == request.node || self.next_key(&request.node) == Some(*owner) =>
@@ -112,7 +112,7 @@ impl State {
             OwnerAction::SetPayoutAddress { address } => {
                 let address =
                     address.as_deref().map(|text| PayoutAddress::parse_for(text, self.needs_ethereum())).transpose();
-                let malformed = |error| Rejection::Malformed { what: format!("the address: {error}") };
+                let malformed = |error| Rejection::malformed(format!("the address: {error}"));
                 OwnerChange::PayoutAddressSet(address.map_err(malformed)?)
             }
         };
@@ -137,8 +137,8 @@ impl State {
         let Some(change) = self.check_owner_request(request)? else { return Ok(Reply::Done) };
 
         let node = request.node;
-        let settled = self.meta.settled;
-        let quota_time_ms = maintenance::quota_time_ms(&self.meta, now_ms);
+        let settled = self.rounds.settled;
+        let quota_time_ms = maintenance::quota_time_ms(self, now_ms);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
 
         let is_by_owner_key = request.signer() != node;
@@ -148,7 +148,7 @@ impl State {
             last: Some(request.sequence),
             action: signed.content,
             requests: (settled, before.requests_since(settled) + 1),
-            receipts: signed.add_receipt(before.receipts, (), &self.meta, now_ms),
+            receipts: signed.add_receipt(before.receipts, (), self.settings.level, &self.clock, now_ms),
         };
 
         let owner = member.profile.owner.get_or_insert_default();
@@ -166,21 +166,19 @@ impl State {
                 owner.retirement = Some(retirement.clone());
             }
             OwnerChange::Objection(objection) => owner.add_objection((**objection).clone()),
-            OwnerChange::KeyAnnounced(new_key) => {
-                self.meta.key_replacements.get_or_insert_default().push((node, *new_key))
-            }
             OwnerChange::PayoutAddressSet(address) => owner.payout_address.clone_from(address),
             OwnerChange::OwnerSet(_)
+            | OwnerChange::KeyAnnounced(_)
             | OwnerChange::KeyReplaced { .. }
             | OwnerChange::OperatorMaintenanceDeclared(_)
             | OwnerChange::OperatorMaintenanceEnded(_) => {}
         }
-        effects.store_profile(node, member);
 
         if let OwnerChange::OwnerSet(key) = change {
             self.set_owner(node, key, effects);
         }
         if let OwnerChange::KeyAnnounced(new_key) = change {
+            self.members.announce_key(node, new_key);
             // The new key is a member only if it has joined as a duplicate after a restore.
             self.dequeue(new_key, effects);
         }
@@ -198,12 +196,12 @@ impl State {
     /// Takes a member out of the queue as a goodbye does, but without the limit of goodbyes.
     pub(crate) fn dequeue(&mut self, node: NodeId, effects: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
-        if member.hot.queue_state == QueueState::Entering {
-            self.meta.release_join(member);
-        }
+        let was_entering = member.hot.queue_state == QueueState::Entering;
         member.hot.queue_state = if member.hot.queue_state.is_queued() { QueueState::Leaving } else { QueueState::Out };
-        member.hot.left_at = self.meta.settled;
-        effects.store_hot(member.profile.number);
+        member.hot.left_at = self.rounds.settled;
+        if was_entering {
+            self.release_join(&node);
+        }
         effects.events.push(ClusterEvent::Disconnect(Vec::from([node])));
     }
 }

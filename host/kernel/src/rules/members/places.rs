@@ -55,7 +55,7 @@ impl State {
     }
 
     pub(super) fn groups_in(&self, network: Network) -> impl Iterator<Item = &NetworkGroup> + Clone {
-        self.network_groups.range(network.first..=network.last).map(|(_, group)| group)
+        self.members.network_groups.range(network.first..=network.last).map(|(_, group)| group)
     }
 
     /// Whether a member counts towards the limit of its network.
@@ -65,10 +65,10 @@ impl State {
         }
 
         // The absence counts from the end of a ban, so a ban frees no place for a new key.
-        let rounds_absent = member.rounds_absent(self.meta.settled);
+        let rounds_absent = member.rounds_absent(self.rounds.settled);
         if member.hot.absence == Absence::RemovedBySupers {
             // The member did not choose to leave, and may need time to find the supers again.
-            return rounds_absent <= self.meta.settings.rounds_in_days(1);
+            return rounds_absent <= self.settings.active.rounds_in_days(1);
         }
         rounds_absent < MIN_ROUNDS_ABSENT
     }
@@ -80,7 +80,7 @@ impl State {
             return Ok(());
         }
 
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         let places = settings.group_members;
         if self.has_at_least(network, places, |member| self.holds_place(member)) {
             return Err(Rejection::Full { what: format!("{}: {places} members", network.name) });
@@ -91,7 +91,7 @@ impl State {
         let rows = places.saturating_mul(settings.rows_factor);
         let keep_rounds = settings.rounds_in_days(settings.forget_days);
         let is_recent =
-            |member: &Member| self.holds_place(member) || member.rounds_absent(self.meta.settled) <= keep_rounds;
+            |member: &Member| self.holds_place(member) || member.rounds_absent(self.rounds.settled) <= keep_rounds;
         if resident.is_none() && self.has_at_least(network, rows, is_recent) {
             let what = format!("{}: {rows} keys within guardrails.forget_days", network.name);
             return Err(Rejection::Full { what });
@@ -106,7 +106,8 @@ impl State {
         }
 
         let range = (network.first, MemberNumber(0))..=(network.last, MemberNumber(u32::MAX));
-        let nodes = self.network_members.range(range).filter_map(|(_, number)| self.numbers.get(number));
+        let nodes =
+            self.members.network_members.range(range).filter_map(|(_, number)| self.members.numbers.get(number));
         let members = nodes.filter_map(|node| self.members.get(node));
         members.filter(|member| counts(member)).count() as u64 >= limit
     }

@@ -5,12 +5,12 @@
 //! payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members.
 
 use crate::base::limits::REMOVED_MEMBERS;
-use crate::model::members::{Absence, Hot, KeyStatus, Member, QueueState, network};
+use crate::model::members::{Absence, Hot, KeyStatus, Member, QueueState};
 use crate::model::points::Wallet;
 use crate::model::points::payout::PayoutWait;
 use crate::model::policies::Slot;
 use crate::model::rounds::{Presence, RoundFacts};
-use crate::{ClusterEvent, Effects, Feature, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State};
+use crate::{ClusterEvent, Effects, Feature, MemberStatus, NodeId, Points, RoundId, Standing, State};
 
 /// What the settlement of one round does with the place of each member.
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ pub(super) fn is_expelled_server(member: &Member, wallet: Option<&Wallet>) -> bo
 
 impl State {
     pub(crate) fn queue_rule(&self, round: RoundId) -> QueueRule {
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         QueueRule {
             round,
             keep_rounds: settings.rounds_in_days(settings.forget_days),
@@ -72,8 +72,8 @@ impl State {
     pub(crate) fn update_queue(&mut self, round: RoundId, effects: &mut Effects) {
         self.queue_listed_members(effects);
         let rule = self.queue_rule(round);
-        let confirmed_ms = self.meta.confirmed_ms();
-        let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
+        let confirmed_ms = self.clock.confirmed_ms();
+        let mut queue = Vec::with_capacity(self.members.queue.len() + self.members.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
         let mut served_bans = Vec::new();
@@ -83,7 +83,7 @@ impl State {
         for (node, member) in self.members.iter_mut() {
             // Members with points write more rows, so the rest of them waits for the next settlements.
             if rule.forgets(member, confirmed_ms)
-                && !(keeps_expelled_servers && is_expelled_server(member, self.wallets.get(node)))
+                && !(keeps_expelled_servers && is_expelled_server(member, self.ledger.wallets.get(node)))
                 && (member.hot.earned == Points::ZERO || forgotten.len() < REMOVED_MEMBERS)
             {
                 forgotten.push(*node);
@@ -117,7 +117,6 @@ impl State {
 
             if after != before || hot.is_overridden {
                 (hot.queue_state, hot.is_overridden) = (after, false);
-                effects.store_hot(member.profile.number);
             }
         }
 
@@ -125,10 +124,10 @@ impl State {
             self.forget_member(node, effects);
         }
         for node in served_bans {
-            self.end_ban(node, self.meta.stamp_ms, effects);
+            self.end_ban(node, self.clock.stamp_ms, effects);
         }
 
-        self.queue = queue.into();
+        self.members.replace_queue(queue);
         if !disconnected.is_empty() {
             effects.events.push(ClusterEvent::Disconnect(disconnected));
         }
@@ -141,16 +140,11 @@ impl State {
         }
         self.end_ownership(node, effects);
 
-        let Some(member) = self.members.remove(&node) else { return };
+        let Some(member) = self.members.forget(&node) else { return };
         let number = member.profile.number;
-        member.close_outages(&node, self.meta.stamp_ms, effects);
-        self.numbers.remove(&number);
-        self.leave_network_group(network(&member.profile.ip), number);
-
-        effects.writes.push(RowWrite::Profile(node, None));
-        effects.store_hot(number);
+        member.close_outages(&node, self.clock.stamp_ms, effects);
         for slot in Slot::ALL {
-            self.clear_memories(slot, number, effects);
+            self.policies.clear_memories(slot, number);
         }
     }
 
@@ -159,7 +153,7 @@ impl State {
         let member = self.members.get(node)?;
         Some(MemberStatus {
             node: *node,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             presence: member.hot.presence,
             standing: member.hot.standing,
             reason: member.profile.reason.clone(),
@@ -184,7 +178,7 @@ mod tests {
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
 
         let mut absent_rounds = 0;
-        while !world.state.queue.is_empty() && absent_rounds < 100 {
+        while !world.state.members.queue.is_empty() && absent_rounds < 100 {
             let mut settle =
                 world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
             (settle.report.pinged, settle.report.facts) = (vec![0], vec![crate::model::rounds::fact::ABSENT]);

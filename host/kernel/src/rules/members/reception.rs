@@ -142,7 +142,7 @@ impl SuperLoad {
     /// The time over which followers spread their reconnects after they have lost this super, ms. It is long enough
     /// that handshakes do not delay the pings of the followers that are already back.
     pub fn spread_ms(&self, state: &State) -> u64 {
-        let followers = self.followers.max(state.queue.len()) as u64;
+        let followers = self.followers.max(state.members.queue.len()) as u64;
         (followers.saturating_mul(HANDSHAKE_US) / self.cores / 1_000).clamp(MIN_SPREAD_MS, RECONNECT_SPREAD_MS)
     }
 }

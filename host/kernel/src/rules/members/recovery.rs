@@ -1,59 +1,57 @@
 //! What a restore does to members, and how it brings back those of a later state.
 
-use crate::model::members::{Absence, FormerMember, KeyStatus, OwnerChange, OwnerData, OwnerKey, QueueState};
+use crate::model::members::{Absence, FormerMember, KeyStatus, Labels, OwnerChange, OwnerData, OwnerKey, QueueState};
 use crate::model::points::PayoutAddress;
 use crate::model::rounds::Presence;
 use crate::{ClusterEvent, Effects, Feature, Join, NodeId, State};
 
 impl State {
     /// Removes all members from the queue without a strike. Standing, points, age and memory stay.
-    pub(crate) fn detach_members(&mut self, effects: &mut Effects) {
-        let settled = self.meta.settled;
+    pub(crate) fn detach_members(&mut self) {
+        let settled = self.rounds.settled;
         for member in self.members.values_mut() {
-            let hot = &mut member.hot;
-            hot.queue_state = match hot.queue_state {
+            let queue_state = match member.hot.queue_state {
                 QueueState::Out | QueueState::OutOutdated => continue,
                 QueueState::Entering | QueueState::Queued | QueueState::Leaving => QueueState::Out,
                 QueueState::Outdated => QueueState::OutOutdated,
             };
+            let hot = &mut *member.hot;
+            hot.queue_state = queue_state;
             hot.left_at = settled;
             hot.absence = Absence::RemovedBySupers;
             (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
-            effects.store_hot(member.profile.number);
         }
 
-        self.queue = [].into();
-        self.meta.joins = 0;
-        self.meta.group_joins.clear();
+        self.members.replace_queue(Vec::new());
+        self.members.forget_joins();
     }
 
-    pub(crate) fn change_owner_data(
-        &mut self,
-        node: NodeId,
-        change: impl FnOnce(&mut OwnerData),
-        effects: &mut Effects,
-    ) -> bool {
+    pub(crate) fn change_owner_data(&mut self, node: NodeId, change: impl FnOnce(&mut OwnerData)) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         change(member.profile.owner.get_or_insert_default());
-        effects.store_profile(node, member);
         true
     }
 
-    pub(crate) fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], effects: &mut Effects) -> bool {
+    /// `false` if the key is no member's.
+    pub(crate) fn recover_labels(&mut self, node: &NodeId, labels: Option<Labels>) -> bool {
+        self.members.get_mut(node).map(|member| member.profile.labels = labels).is_some()
+    }
+
+    pub(crate) fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)]) -> bool {
         let node = join.node;
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         // The later state may have had a larger table, and the points of its members need their rows.
         let is_full =
-            !self.has(Feature::RestoreBranches) && self.members.len() as u64 >= self.meta.settings.known_members();
+            !self.has(Feature::RestoreBranches) && self.members.len() as u64 >= self.settings.active.known_members();
         if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
             return false;
         }
 
-        let group = self.update_network_group(join);
+        let group = self.members.enter_network(&join.node, &join.ip);
         self.add_member(join, group, join.now_ms);
-        self.restore_owner(node, effects);
+        self.restore_owner(node);
         if matches!(self.key_status(&node), Some(KeyStatus::Admitted(_))) {
-            self.set_key_status(node, None, effects);
+            self.set_key_status(node, None);
         }
 
         let Some(member) = self.members.get_mut(&node) else { return false };
@@ -64,8 +62,6 @@ impl State {
             member.profile.owner.get_or_insert_default().former_keys = Some(former_keys.into());
         }
 
-        effects.store_hot(member.profile.number);
-        effects.store_profile(node, member);
         true
     }
 
@@ -76,7 +72,7 @@ impl State {
         address: Option<PayoutAddress>,
         effects: &mut Effects,
     ) {
-        let now_ms = self.meta.stamp_ms;
+        let now_ms = self.clock.stamp_ms;
         if let Some(key) = owner.as_ref().map(|owner| owner.key) {
             self.set_owner(node, key, effects);
             effects.events.push(ClusterEvent::Owner { node, now_ms, change: OwnerChange::OwnerSet(key) });
@@ -85,10 +81,9 @@ impl State {
         if let Some(member) = self.members.get_mut(&node) {
             let data = member.profile.owner.get_or_insert_default();
             (data.key, data.payout_address) = (owner, address);
-            effects.store_profile(node, member);
         } else {
             let former = FormerMember { removed_ms: now_ms, owner, payout_address: address };
-            self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), effects);
+            self.ledger.set_former_member(node, Some(former), now_ms);
         }
     }
 
@@ -100,7 +95,7 @@ impl State {
         if self.members.contains_key(&old) {
             self.replace_key(old, new, effects);
         } else {
-            self.set_key_status(old, Some(KeyStatus::Replaced { time_ms: self.meta.stamp_ms, by: new }), effects);
+            self.set_key_status(old, Some(KeyStatus::Replaced { time_ms: self.clock.stamp_ms, by: new }));
         }
         true
     }

@@ -8,14 +8,15 @@
 //!
 //! Invariant: no decision depends on this data, and policies do not see it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
 use crate::model::members::reliability::{DAY_HOURS, HOUR_MS, Tally};
-use crate::model::members::{Absence, Calendar, Member, PastBlock, QueueState, Uptime};
+use crate::model::members::{Absence, Calendar, Member, QueueState, Uptime};
 use crate::model::rounds::Presence;
 use crate::model::time::Jump;
-use crate::{Effects, Feature, FeatureLevel, RoundId, RoundRecord, RowWrite, Standing, State};
+use crate::{Feature, FeatureLevel, RoundId, RoundRecord, Standing, State};
 
 mod conversion;
 mod read;
@@ -50,16 +51,16 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
 
 impl State {
     /// Counts a round, before its settlement changes the queue.
-    pub(crate) fn count_uptime(&mut self, record: &RoundRecord, effects: &mut Effects) {
+    pub(crate) fn count_uptime(&mut self, record: &RoundRecord) {
         if !self.has(Feature::Reliability) {
             return;
         }
 
         let hour = record.now_ms / HOUR_MS;
-        let first = || Calendar { start_ms: self.meta.settled_ms, hour, ..Calendar::default() };
-        let mut calendar = self.meta.calendar.take().unwrap_or_else(first);
+        let first = || Calendar { start_ms: self.rounds.settled_ms, hour, ..Calendar::default() };
+        let mut calendar = self.members.replace_calendar(None).unwrap_or_else(first);
         if self.has(Feature::SafeDefaults) && calendar.weighed_since.is_none() {
-            self.weigh_earlier_rounds(&mut calendar, effects);
+            self.weigh_earlier_rounds(&mut calendar);
             calendar.weighed_since = Some(record.round);
         }
 
@@ -68,42 +69,44 @@ impl State {
             jump.size_ms > (DAY_HOURS * HOUR_MS).cast_signed()
                 && record.now_ms < jump.at_ms.saturating_add(CLOCK_STEADY_MS)
         };
-        if hour > calendar.hour && !self.meta.jumps().last().is_some_and(is_new_and_far) {
-            self.begin_hour(&mut calendar, hour, effects);
+        if hour > calendar.hour && !self.clock.jumps().last().is_some_and(is_new_and_far) {
+            self.begin_hour(&mut calendar, hour);
         }
 
         if !record.guard_result.is_suspect() {
             for member in self.members.values_mut() {
-                let presence = counted_presence(member, record.round, self.meta.settings.grace_rounds, self.meta.level);
+                let presence =
+                    counted_presence(member, record.round, self.settings.active.grace_rounds, self.settings.level);
                 let tally = member.hot.tally.unwrap_or_default();
                 if tally.presence != presence {
                     let (Uptime { up, down }, last_known) = tally.total(calendar.weight);
                     member.hot.tally = Some(Tally { presence, since: calendar.weight, up, down, last_known });
-                    effects.store_hot(member.profile.summary().number);
                 }
             }
             calendar.weight = calendar.weight.saturating_add(record.length_ms().unwrap_or(1));
         }
-        self.meta.calendar = Some(calendar);
+        self.members.replace_calendar(Some(calendar));
     }
 
     /// Moves each member's tally into its past, and drops the past of members that were removed.
-    fn begin_hour(&mut self, calendar: &mut Calendar, hour: u64, effects: &mut Effects) {
+    fn begin_hour(&mut self, calendar: &mut Calendar, hour: u64) {
         let mut totals = Vec::with_capacity(self.members.len());
         for member in self.members.values_mut() {
-            let Some(tally) = &mut member.hot.tally else { continue };
+            let Some(tally) = member.hot.tally else { continue };
             totals.push((member.profile.summary().number, tally.total(calendar.weight)));
             let empty = Tally { presence: tally.presence, ..Tally::default() };
-            if core::mem::replace(tally, empty) != empty {
-                effects.store_hot(member.profile.summary().number);
+            if tally != empty {
+                member.hot.tally = Some(empty);
             }
         }
         totals.sort_unstable_by_key(|(number, _)| *number);
 
-        let mut old_blocks = core::mem::take(&mut self.pasts);
+        let pasts = self.members.pasts_mut();
+        let mut old_blocks: BTreeSet<u32> = pasts.keys().copied().collect();
         for members in totals.chunk_by(|(a, _), (b, _)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
             let block = members.first().map_or(0, |(number, _)| number.0 / BLOCK_MEMBERS);
-            let mut old = old_blocks.remove(&block).map(Arc::unwrap_or_clone).into_iter().flatten().peekable();
+            old_blocks.remove(&block);
+            let mut old = pasts.remove(&block).map(Arc::unwrap_or_clone).into_iter().flatten().peekable();
             let rows = members.iter().map(|(number, (uptime, presence))| {
                 while old.next_if(|(removed, _)| removed < number).is_some() {}
                 let mut past = old.next_if(|(old, _)| old == number).map(|(_, past)| past).unwrap_or_default();
@@ -111,12 +114,10 @@ impl State {
                 (*number, past)
             });
 
-            let rows: Arc<PastBlock> = Arc::new(rows.collect());
-            effects.writes.push(RowWrite::Pasts(block, Some(Arc::clone(&rows))));
-            self.pasts.insert(block, rows);
+            pasts.insert(block, Arc::new(rows.collect()));
         }
 
-        effects.writes.extend(old_blocks.into_keys().map(|block| RowWrite::Pasts(block, None)));
+        pasts.remove_if(|block, _| old_blocks.contains(block));
         calendar.begin_hour(hour, totals.iter().any(|(_, (_, presence))| *presence == Presence::Up));
     }
 }

@@ -7,10 +7,10 @@
 use super::queue::is_expelled_server;
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::model::members::Member;
-use crate::model::points::{Account, Wallet};
+use crate::model::points::Account;
 use crate::{
     ChangeSubject, Decision, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RoundId,
-    RowWrite, Standing, State,
+    Standing, State,
 };
 
 /// A settlement in flight may still name a member that has just left. After this number of rounds, none does.
@@ -20,11 +20,11 @@ impl State {
     /// Why a member cannot be removed; `None` if it can.
     pub fn removal_obstacle(&self, member: &Member) -> Option<String> {
         let hot = &member.hot;
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         if member.is_on_list() {
             return Some("it is on a list: take its row out, and sync the list first".into());
         }
-        let wallet = self.numbers.get(&member.profile.number).and_then(|node| self.wallets.get(node));
+        let wallet = self.members.numbers.get(&member.profile.number).and_then(|node| self.ledger.wallets.get(node));
         if self.has(Feature::SafeDefaults) && is_expelled_server(member, wallet) {
             return Some("it is expelled, and its server could return under another id: admit it first".into());
         }
@@ -52,7 +52,7 @@ impl State {
         }
         if self.payout_wait().holds(member, settled) {
             let is_expelled =
-                self.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
+                self.members.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
             let remedy = match self.accepted_address(member) {
                 None => "its owner must set a payout address, or claim them",
                 Some(_) if is_expelled && self.has(Feature::ReadmissionForPayout) => "admit it again, then close one",
@@ -61,10 +61,10 @@ impl State {
             return Some(format!("its {} points wait for a payout: {remedy}", hot.earned));
         }
 
-        if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {
+        if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.clock.confirmed_ms()) {
             return Some("its last claim can still be repeated: retry in a day".into());
         }
-        if member.has_unexpired_request(self.meta.confirmed_ms()) {
+        if member.has_unexpired_request(self.clock.confirmed_ms()) {
             return Some("a signed request of its owner has not expired yet: retry later, at most a day".into());
         }
 
@@ -77,17 +77,17 @@ impl State {
 
     /// Whether the member has earned points, and has been absent for longer than `guardrails.forget_days`.
     fn stays_only_for_points(&self, member: &Member) -> bool {
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         self.has(Feature::SafeDefaults)
             && member.hot.earned > Points::ZERO
-            && member.rounds_absent(self.meta.settled) > settings.rounds_in_days(settings.forget_days)
+            && member.rounds_absent(self.rounds.settled) > settings.rounds_in_days(settings.forget_days)
     }
 
     /// The members that can be removed, and could have joined again in the last `days` days but did not. In ascending
     /// order of key.
     pub fn absent_members(&self, days: u64) -> impl Iterator<Item = NodeId> + '_ {
-        let rounds = if days == 0 { 0 } else { self.meta.settings.rounds_in_days(days) };
-        let is_absent = move |member: &Member| member.rounds_absent(self.meta.settled) >= rounds;
+        let rounds = if days == 0 { 0 } else { self.settings.active.rounds_in_days(days) };
+        let is_absent = move |member: &Member| member.rounds_absent(self.rounds.settled) >= rounds;
         let absent = self.members.iter().filter(move |(_, member)| is_absent(member));
         absent.filter(move |(_, member)| self.removal_obstacle(member).is_none()).map(|(node, _)| *node)
     }
@@ -103,7 +103,7 @@ impl State {
         if let Some(why) = self.removal_obstacle(member) {
             return Err(Rejection::NotRemovable { why });
         }
-        let from = describe_absence(member, self.meta.settled);
+        let from = describe_absence(member, self.rounds.settled);
         self.forget_member(node, effects);
         decision.log_change(ChangeSubject::Removal(node), from, "removed".into(), effects);
         Ok(Reply::Changed { count: 1 })
@@ -138,30 +138,22 @@ impl State {
         let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
             return;
         };
-        let points = core::mem::take(&mut member.hot.earned);
-        member.hot.claimed = member.hot.claimed.plus(points);
-        effects.store_hot(member.profile.number);
-
+        let points = member.hot.earned;
         let owner = member.owner_key().unwrap_or(node);
-        let wallet = self.wallets.entry(owner).or_default();
-        wallet.credit(points);
-        effects.writes.push(RowWrite::Wallet(owner, Some(wallet.clone())));
+        self.ledger.claim(&mut member.hot, owner, points, Points::ZERO);
 
         let from = Account::Earned(node);
         let to = Account::Wallet(owner);
-        let line = self.ledger_line(LineKind::Claim, from, to, points, self.meta.stamp_ms);
+        let line = self.ledger_line(LineKind::Claim, from, to, points, self.clock.stamp_ms);
         effects.add_line(LedgerLine { reason: reason.into(), ..line });
     }
 
     /// Moves the points and the retirement of a member to its wallet, before the member is removed.
     pub(crate) fn move_to_wallet(&mut self, node: NodeId, effects: &mut Effects) {
         self.claim_earned(node, "the node was removed", effects);
-        self.remember_owner(node, effects);
+        self.remember_owner(node);
         let Some(retirement) = self.members.get(&node).and_then(Member::retirement) else { return };
-        let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
-        let wallet = self.wallets.entry(node).or_insert(empty);
-        wallet.retired_ms = Some(retirement.time_ms);
-        effects.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
+        self.ledger.note_retirement(node, retirement.time_ms, self.clock.stamp_ms);
     }
 }
 
@@ -191,7 +183,7 @@ mod tests {
         let removed = world.operate("gone", Operation::RemoveMember(node("A")));
         assert_eq!(removed.reply, Ok(Reply::Changed { count: 1 }));
         assert!(removed.writes.contains(&RowWrite::Profile(node("A"), None)));
-        assert!(world.state.members.is_empty() && world.state.numbers.is_empty());
+        assert!(world.state.members.is_empty() && world.state.members.numbers.is_empty());
     }
 
     #[test]
@@ -206,16 +198,16 @@ mod tests {
         }
 
         let absent = &world.state.members[&node("A")];
-        let obstacle = |hot: Hot| world.state.removal_obstacle(&Member { hot, ..absent.clone() });
-        assert_eq!(obstacle(absent.hot.clone()), None);
-        let suspended = |until| Hot { standing: Standing::Suspended, until: RoundId(until), ..absent.hot.clone() };
+        let obstacle = |hot: Hot| world.state.removal_obstacle(&Member { hot: hot.into(), ..absent.clone() });
+        assert_eq!(obstacle((*absent.hot).clone()), None);
+        let suspended = |until| Hot { standing: Standing::Suspended, until: RoundId(until), ..(*absent.hot).clone() };
         for until in [0, 100] {
             assert_eq!(obstacle(suspended(until)).unwrap(), "it is suspended: lift the suspension first");
         }
         assert_eq!(obstacle(suspended(1)), None, "the suspension is over");
 
         let pending_ban = Some(PendingBan { rounds: 9, reason: 1 });
-        let postponed = Hot { pending_ban, ..absent.hot.clone() };
+        let postponed = Hot { pending_ban, ..(*absent.hot).clone() };
         assert_eq!(obstacle(postponed).unwrap(), "its ban is postponed: lift the ban first");
     }
 }

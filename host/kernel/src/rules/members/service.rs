@@ -63,8 +63,8 @@ impl Profile {
 impl State {
     /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
-        let validity = endpoint.check().and_then(|()| endpoint.service.check_level(self.meta.level));
-        validity.map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+        let validity = endpoint.check().and_then(|()| endpoint.service.check_level(self.settings.level));
+        validity.map_err(|error| Rejection::malformed(format!("endpoint: {error}")))?;
 
         let place = endpoint.place();
         for (other, member) in self.rivals_for(endpoint) {
@@ -107,13 +107,11 @@ impl State {
             self.check_endpoint(node, endpoint)?;
         }
 
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         let no_member = self.no_member(node);
         let member = self.members.get_mut(node).ok_or(no_member)?;
         if member.is_listed() {
-            return Err(Rejection::Malformed {
-                what: "the node: its list has its URL; change it there, and sync the list".into(),
-            });
+            return Err(Rejection::malformed("the node: its list has its URL; change it there, and sync the list"));
         }
 
         let before = member.profile.approved_endpoint();
@@ -123,7 +121,6 @@ impl State {
 
         decision.log_change(ChangeSubject::Endpoint(*node), describe(before), describe(endpoint), effects);
         member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
-        effects.store_profile(*node, member);
         Ok(Reply::Done)
     }
 }

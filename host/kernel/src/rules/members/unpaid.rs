@@ -56,7 +56,7 @@ impl UnpaidMembers {
 impl State {
     /// Whether the active reward policy has paid anybody. Until then, no text may promise points.
     pub fn pays_points(&self) -> bool {
-        let usage = self.meta.policy_usage.unwrap_or_default();
+        let usage = self.policies.usage.unwrap_or_default();
         let is_paying = |active| usage.paying_policy.map_or(usage.points > 0, |paying| paying == active);
         self.slot(Slot::Reward).row.active.is_some_and(is_paying)
     }

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS};
 use crate::model::points::{Account, PaidKey, PaidLine};
 use crate::{
-    ChangeSubject, Compensation, Decision, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection,
-    Reply, State,
+    ChangeSubject, Compensation, Cure, Decision, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points,
+    Rejection, Reply, State,
 };
 
 mod keys;
@@ -118,8 +118,7 @@ impl State {
                 return Ok(());
             }
             let Compensation { node, round, .. } = line;
-            let what = format!("the line of {node} for round {round} occurs twice; delete one, or pay it from a file of its own with `--again`");
-            Err(Rejection::Malformed { what })
+            Err(Cure::PayAgain.of(format!("the line of {node} for round {round} occurs twice")))
         })
     }
 
@@ -148,8 +147,8 @@ impl State {
         if !(1..=COMPENSATION_POINTS).contains(&line.points.0) {
             return Err(Rejection::OutOfBounds { what: "points".into(), min: 1, max: COMPENSATION_POINTS as u64 });
         }
-        if line.round > self.meta.settled {
-            return Err(Rejection::OutOfBounds { what: "round".into(), min: 0, max: self.meta.settled.0 });
+        if line.round > self.rounds.settled {
+            return Err(Rejection::OutOfBounds { what: "round".into(), min: 0, max: self.rounds.settled.0 });
         }
         if !self.members.contains_key(&line.node) {
             return Err(self.no_member(&line.node));
@@ -159,7 +158,7 @@ impl State {
 
     /// Checks that the cluster may still issue these points.
     fn check_compensation_total(&self, sum: Points) -> Result<(), Rejection> {
-        let left = self.meta.issuable();
+        let left = self.ledger.issuable(self.settings.level);
         if self.has(Feature::PointsLimit) && sum.0 > left {
             let what = "the points of all lines together".into();
             return Err(Rejection::OutOfBounds { what, min: 1, max: left.unsigned_abs() });
@@ -177,8 +176,7 @@ impl State {
         let sum = self.check_compensation(lines, key)?;
         for line in lines {
             let Some(member) = self.members.get_mut(&line.node) else { continue };
-            let paid = self.meta.issue(&mut member.hot, line.points);
-            effects.store_hot(member.profile.number);
+            let paid = self.ledger.issue(&mut member.hot, line.points, self.settings.level);
             effects.add_line(LedgerLine {
                 round: line.round,
                 reason: line.reason.clone(),
@@ -192,10 +190,10 @@ impl State {
             });
         }
 
-        self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(effects.index);
-        self.add_paid_lines(lines.iter().map(PaidLine::of), effects);
+        self.ledger.note_credit(self.has(Feature::PayoutDigest).then_some(effects.index));
+        self.add_paid_lines(lines.iter().map(PaidLine::of));
         if let Some(key) = key {
-            self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, effects);
+            self.add_paid_key(PaidKey { key, round: self.rounds.settled, now_ms: decision.now_ms });
         }
 
         let has_singular = self.has(Feature::SingularNouns);
@@ -233,7 +231,7 @@ mod tests {
             let key = world.state.compensation_key(&lines, &content_key(&lines));
             let is_known = world.state.find_paid_key(key).is_some();
             // Without the paid lines, as below feature level 11, only the key shows a repeat.
-            world.restore([crate::RowWrite::Attachment(crate::rules::access::attachments::PAID_LINES, None)]);
+            world.restore([crate::RowWrite::Attachment(crate::state::attachments::PAID_LINES, None)]);
             assert_ne!(
                 world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.is_ok(),
                 is_known

@@ -4,12 +4,12 @@
 //! member's unclaimed points, and `wallet:<key>` the claimed ones. `paid` holds the points of all payouts.
 
 use crate::base::limits::{CLAIMS_ROUND, POINTS};
-use crate::model::members::{ClaimAnswer, Hot, KeyError, LastClaim, Member};
+use crate::model::members::{ClaimAnswer, KeyError, LastClaim, Member};
 use crate::model::points::receipts::{SignedRequest, content_digest};
 use crate::model::points::{Account, LastTransfer};
 use crate::{
-    Amount, BasisPoints, Claim, Claimed, ClusterEvent, Digest, Effects, Feature, LedgerLine, LineKind, Meta, NodeId,
-    Points, Rejection, Reply, RowWrite, State, Transfer, Transferred,
+    Amount, BasisPoints, Claim, Claimed, ClusterEvent, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points,
+    Rejection, Reply, State, Transfer, Transferred,
 };
 
 impl Claim {
@@ -51,7 +51,7 @@ impl State {
     /// claims too often. `None`: the claim must go through the log. Supers call this before they propose a claim, so
     /// that claims without effect stay out of the log.
     pub fn answer_to_claim(&self, claim: &Claim) -> Option<Result<Reply, Rejection>> {
-        let now_ms = self.meta.stamp_ms.max(claim.now_ms);
+        let now_ms = self.clock.stamp_ms.max(claim.now_ms);
         let member = match self.signing_member(&claim.node) {
             Ok(member) => member,
             Err(rejection) => return Some(Err(rejection)),
@@ -64,7 +64,7 @@ impl State {
         let request = claim.request();
         let last = member.profile.claim.as_deref();
         let receipts = last.and_then(|last| last.receipts.as_ref());
-        if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
+        if let Some(first) = request.first_answer(receipts, &self.clock, now_ms) {
             return Some(first.and_then(|(_, answer)| answer.clone().into_reply()));
         }
 
@@ -89,7 +89,7 @@ impl State {
         }
 
         let last_sequence = last.map_or(0, |last| last.sequence);
-        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
+        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.settings.level, now_ms) {
             return Some(Err(rejection));
         }
 
@@ -122,14 +122,15 @@ impl State {
     pub fn first_claim_digest(&self, claim: &Claim) -> Digest {
         let receipts =
             self.members.get(&claim.node).and_then(|member| member.profile.claim.as_ref()?.receipts.as_ref());
-        let first = claim.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(claim.now_ms));
+        let first = claim.request().first_answer(receipts, &self.clock, self.clock.stamp_ms.max(claim.now_ms));
         first.and_then(Result::ok).map_or(claim.digest, |(digest, _)| *digest)
     }
 
     /// Like [`State::first_claim_digest`], for a transfer.
     pub fn first_transfer_digest(&self, transfer: &Transfer) -> Digest {
-        let receipts = self.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
-        let first = transfer.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(transfer.now_ms));
+        let receipts =
+            self.ledger.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
+        let first = transfer.request().first_answer(receipts, &self.clock, self.clock.stamp_ms.max(transfer.now_ms));
         first.and_then(Result::ok).map_or(transfer.digest, |(digest, _)| *digest)
     }
 
@@ -137,7 +138,7 @@ impl State {
     fn check_receiver(&self, to: &NodeId) -> Result<(), Rejection> {
         if self.has(Feature::SafeDefaults) && self.members.get(to).is_some_and(Member::is_listed) {
             let what = "the receiver is a listed node, whose wallet nobody can spend: name its owner's key instead";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Rejection::malformed(what));
         }
         Ok(())
     }
@@ -150,31 +151,31 @@ impl State {
     /// The fee for a claim that creates a wallet; 0 if the wallet exists or is that of the node or its owner.
     fn claim_fee(&self, claim: &Claim) -> Points {
         let owner = self.members.get(&claim.node).and_then(Member::owner_key);
-        let opens = claim.to != claim.node && Some(claim.to) != owner && !self.wallets.contains_key(&claim.to);
-        if opens { to_points(self.meta.settings.wallet_fee) } else { Points::ZERO }
+        let opens = claim.to != claim.node && Some(claim.to) != owner && !self.ledger.wallets.contains_key(&claim.to);
+        if opens { to_points(self.settings.active.wallet_fee) } else { Points::ZERO }
     }
 
     /// Claims of a member that were answered since the last settlement.
     fn claims_since_settlement(&self, member: &Member) -> u32 {
-        let last = member.profile.claim.as_ref().filter(|last| last.round == self.meta.settled);
+        let last = member.profile.claim.as_ref().filter(|last| last.round == self.rounds.settled);
         last.map_or(0, |last| last.since_round)
     }
 
     fn penalise(&mut self, claim: &Claim, amount: u64, now_ms: u64, effects: &mut Effects) -> Rejection {
-        let tariff = self.meta.tariff;
-        let policy = self.meta.tariff_policy;
+        let tariff = self.policies.tariff;
+        let policy = self.policies.tariff_policy;
         let Some(member) = self.members.get_mut(&claim.node) else { return Rejection::UnknownNode };
 
         let earned = to_unsigned(member.hot.earned);
         let share = BasisPoints(tariff.overclaim_bp).of(amount.saturating_sub(earned));
         let penalty = to_points(share.max(tariff.overclaim_min.into()).min(earned));
-        let penalty = self.meta.take(&mut member.hot, penalty);
+        let penalty = self.ledger.take(&mut member.hot, penalty);
         member.hot.penalties = member.hot.penalties.plus(penalty);
 
         let left = member.hot.earned;
-        let total = member.total_of_claims(self.meta.level);
+        let total = member.total_of_claims(self.settings.level);
         let reject = Rejection::Overclaim { penalty, earned: left };
-        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total, effects);
+        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total);
 
         effects.add_line(LedgerLine {
             policy,
@@ -196,18 +197,10 @@ impl State {
         let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
 
         let paid = amount.minus(fee);
-        let total = member.total_of_claims(self.meta.level).map(|total| total.plus(amount));
-        member.hot.earned = member.hot.earned.minus(amount);
-        member.hot.claimed = member.hot.claimed.plus(amount);
-        let earned = member.hot.earned;
-
-        self.meta.treasury = self.meta.treasury.plus(fee);
-        let wallet = self.wallets.entry(claim.to).or_default();
-        wallet.credit(paid);
-        effects.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
-
-        let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
-        self.store_answer(claim, ClaimAnswer::Paid(claimed), total, effects);
+        let total = member.total_of_claims(self.settings.level).map(|total| total.plus(amount));
+        let wallet = self.ledger.claim(&mut member.hot, claim.to, amount, fee);
+        let claimed = Claimed { amount: claim.amount, paid, earned: member.hot.earned, wallet };
+        self.store_answer(claim, ClaimAnswer::Paid(claimed), total);
 
         let from = Account::Earned(claim.node);
         effects.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
@@ -217,8 +210,8 @@ impl State {
     }
 
     /// Uses up the claim's sequence number and stores the answer for retries.
-    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>, effects: &mut Effects) {
-        let round = self.meta.settled;
+    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>) {
+        let round = self.rounds.settled;
         let before = self.members.get(&claim.node).map_or(0, |member| self.claims_since_settlement(member));
         let request = self.has(Feature::RepeatsByContent).then_some((claim.amount, claim.to));
         let keeps_latest = self.has(Feature::LatestClaimExpiry);
@@ -230,13 +223,17 @@ impl State {
         let expires_ms = expires_ms.max(earlier_ms);
         let since_round = before.saturating_add(1);
         let receipts = member.profile.claim.take().and_then(|last| last.receipts);
-        let receipts = claim.request().add_receipt(receipts, (digest, answer.clone()), &self.meta, self.meta.stamp_ms);
+        let receipts = claim.request().add_receipt(
+            receipts,
+            (digest, answer.clone()),
+            self.settings.level,
+            &self.clock,
+            self.clock.stamp_ms,
+        );
 
         member.profile.claim = Some(
             LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts, total }.into(),
         );
-        effects.store_hot(member.profile.number);
-        effects.store_profile(claim.node, member);
     }
 
     /// Moves points between wallets. A transfer that has expired, has an old sequence number or cannot be paid costs
@@ -251,25 +248,20 @@ impl State {
         let amount = to_points(transfer.amount);
         let fee = self.transfer_fee(to);
         let stored_to = self.has(Feature::RepeatsByContent).then_some(to);
-        let Some(payer) = self.wallets.get_mut(&from) else { return Err(Rejection::UnknownNode) };
+        let Some(payer) = self.ledger.wallets.get(&from) else { return Err(Rejection::UnknownNode) };
+        let mut receipts = payer.transfer.as_ref().and_then(|last| last.receipts.clone());
 
-        payer.take(amount, now_ms);
+        self.ledger.transfer(from, to, amount, fee, now_ms);
         let credited = amount.minus(fee);
-        let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
+        let wallet = self.wallet_balance(&from);
         let answer = Transferred { amount, credited, wallet };
 
-        let mut receipts = payer.transfer.take().and_then(|last| last.receipts);
         if let Some(receipts) = &mut receipts {
-            receipts.keep_displaced_key(&self.meta, now_ms);
+            receipts.keep_displaced_key(self.settings.level, &self.clock, now_ms);
         }
-        let receipts = transfer.request().add_receipt(receipts, (digest, answer), &self.meta, now_ms);
-        payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
-
-        self.wallets.entry(to).or_default().credit(credited);
-        self.meta.treasury = self.meta.treasury.plus(fee);
-        for key in if from == to { vec![from] } else { vec![from, to] } {
-            effects.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
-        }
+        let receipts =
+            transfer.request().add_receipt(receipts, (digest, answer), self.settings.level, &self.clock, now_ms);
+        self.ledger.note_transfer(from, LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
 
         let from = Account::Wallet(from);
         effects.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
@@ -279,12 +271,12 @@ impl State {
 
     /// The answer to a transfer that changes nothing. `None`: the transfer must go through the log.
     pub fn answer_to_transfer(&self, transfer: &Transfer) -> Option<Result<Reply, Rejection>> {
-        let now_ms = self.meta.stamp_ms.max(transfer.now_ms);
+        let now_ms = self.clock.stamp_ms.max(transfer.now_ms);
         let request = transfer.request();
-        let wallet = self.wallets.get(&transfer.from);
+        let wallet = self.ledger.wallets.get(&transfer.from);
         let last = wallet.and_then(|wallet| wallet.transfer.as_ref());
         let receipts = last.and_then(|last| last.receipts.as_ref());
-        if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
+        if let Some(first) = request.first_answer(receipts, &self.clock, now_ms) {
             return Some(first.map(|(_, answer)| Reply::Transferred(*answer)));
         }
 
@@ -307,11 +299,11 @@ impl State {
             }
         }
 
-        if let Some(rejection) = receipts.and_then(|receipts| receipts.refuse_used_key(&request, &self.meta, now_ms)) {
+        if let Some(rejection) = receipts.and_then(|receipts| receipts.refuse_used_key(&request, &self.clock, now_ms)) {
             return Some(Err(rejection));
         }
         let last_sequence = last.map_or(0, |last| last.sequence);
-        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
+        if let Err(rejection) = request.check_validity(last_sequence, receipts, self.settings.level, now_ms) {
             return Some(Err(rejection));
         }
 
@@ -334,38 +326,7 @@ impl State {
 
     /// The fee for a transfer that creates the receiving wallet; 0 if the wallet exists.
     fn transfer_fee(&self, to: NodeId) -> Points {
-        if self.wallets.contains_key(&to) { Points::ZERO } else { to_points(self.meta.settings.wallet_fee) }
-    }
-}
-
-impl Meta {
-    /// Points that may still be issued. From feature level 1 on, the total of all points that were ever issued stays
-    /// within [`POINTS`]. Below level 1, only the range of the treasury's balance limits them.
-    pub(crate) fn issuable(&self) -> i64 {
-        let left = if self.level.has(Feature::PointsLimit) {
-            POINTS.saturating_sub(self.issued.0)
-        } else {
-            i64::MAX.saturating_add(self.treasury.0)
-        };
-        left.max(0)
-    }
-
-    /// Pays a member from the treasury and returns the paid points. They are fewer than requested only if the issuable
-    /// points run out ([`Meta::issuable`]).
-    pub(crate) fn issue(&mut self, hot: &mut Hot, points: Points) -> Points {
-        let paid = Points(points.0.clamp(0, self.issuable()));
-        hot.earned = hot.earned.plus(paid);
-        self.treasury = self.treasury.minus(paid);
-        self.issued = self.issued.plus(paid);
-        paid
-    }
-
-    /// Takes earned points back into the treasury, at most all of them, and returns the taken points.
-    pub(crate) fn take(&mut self, hot: &mut Hot, points: Points) -> Points {
-        let taken = Points(points.0.clamp(0, hot.earned.0));
-        hot.earned = hot.earned.minus(taken);
-        self.treasury = self.treasury.plus(taken);
-        taken
+        if self.ledger.wallets.contains_key(&to) { Points::ZERO } else { to_points(self.settings.active.wallet_fee) }
     }
 }
 
@@ -386,23 +347,4 @@ fn to_points(number: u64) -> Points {
 /// Converts the points of an account that is never below zero.
 fn to_unsigned(points: Points) -> u64 {
     u64::try_from(points.0).unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::FeatureLevel;
-
-    #[test]
-    fn points_are_issued_and_taken_only_within_the_range_of_balances() {
-        for (level, limit) in [(FeatureLevel(0), i64::MAX), (FeatureLevel::NEWEST, (1 << 53) - 1)] {
-            let mut meta = Meta { level, treasury: Points(3 - limit), issued: Points(limit - 3), ..Meta::default() };
-            let mut hot = Hot::default();
-            assert_eq!(meta.issue(&mut hot, Points(10)), Points(3));
-            assert_eq!(meta.issue(&mut hot, Points(10)), Points::ZERO);
-            assert_eq!((meta.treasury, hot.earned), (Points(-limit), Points(3)));
-            assert_eq!(meta.take(&mut hot, Points(i64::MAX)), Points(3));
-            assert_eq!(meta.take(&mut hot, Points(-1)), Points::ZERO);
-        }
-    }
 }

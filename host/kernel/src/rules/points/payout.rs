@@ -57,7 +57,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
         "the name: use 1 to {PAYOUT_NAME_CHARS} ASCII letters, digits, `-`, `_` or `.`, and begin with a letter or digit, \
          as in `2027-01`"
     );
-    Err(Rejection::Malformed { what })
+    Err(Rejection::malformed(what))
 }
 
 impl Member {
@@ -84,20 +84,19 @@ impl Member {
     }
 
     /// Stores the total of its claims, so that a later payout does not count as one. Returns whether the profile changed.
-    fn store_claimed(&mut self, level: FeatureLevel) -> bool {
-        let Some(stored) = self.profile.claim.as_ref().map(|last| last.total) else { return false };
+    fn store_claimed(&mut self, level: FeatureLevel) {
+        let Some(stored) = self.profile.claim.as_ref().map(|last| last.total) else { return };
         let total = self.total_of_claims(level);
         if stored != total {
             self.profile.claim.iter_mut().for_each(|last| last.total = total);
         }
-        stored != total
     }
 }
 
 impl State {
     /// The payout with a name. Capitals make no difference, so that a name that is typed in another way is not closed again.
     pub fn payout(&self, name: &str) -> Option<&Payout> {
-        self.payouts.values().rev().find(|payout| payout.name.eq_ignore_ascii_case(name))
+        self.ledger.payouts.values().rev().find(|payout| payout.name.eq_ignore_ascii_case(name))
     }
 }
 

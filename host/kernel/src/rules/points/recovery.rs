@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::payout::rows_digest;
-use crate::model::members::{Hot, LastClaim};
+use crate::model::members::LastClaim;
 use crate::model::points::{Account, Payout, PayoutRow};
 use crate::model::restore::ClaimAgain;
-use crate::{ChangeSubject, Decision, Effects, LedgerLine, LineKind, NodeId, Points, RowWrite, State};
+use crate::{ChangeSubject, Decision, Effects, LedgerLine, LineKind, NodeId, Points, State};
 
 impl State {
     /// Issues the points that a member lacks for a payout or a claim. It earned them after the backup.
@@ -18,15 +18,14 @@ impl State {
 
     pub(crate) fn issue_again(&mut self, node: NodeId, points: Points, purpose: &str, effects: &mut Effects) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
-        let issued = self.meta.issue(&mut member.hot, points);
-        effects.store_hot(member.profile.number);
+        let issued = self.ledger.issue(&mut member.hot, points, self.settings.level);
 
         let line = self.ledger_line(
             LineKind::Compensation,
             Account::Treasury,
             Account::Earned(node),
             issued,
-            self.meta.stamp_ms,
+            self.clock.stamp_ms,
         );
         effects.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
         true
@@ -34,51 +33,43 @@ impl State {
 
     pub(crate) fn recover_claim(&mut self, claim: &ClaimAgain, effects: &mut Effects) -> bool {
         let node = claim.node;
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         self.issue_lacking(node, claim.points, "claimed", effects);
 
         let Some(member) = self.members.get_mut(&node) else { return false };
         let points = claim.points.min(member.hot.earned);
-        member.hot.earned = member.hot.earned.minus(points);
-        member.hot.claimed = member.hot.claimed.plus(points);
+        self.ledger.recover_claim(&mut member.hot, claim.to, points, self.clock.stamp_ms);
         if let Some(last) = &claim.last {
             let first = || Box::new(LastClaim { round: settled, since_round: 0, ..(**last).clone() });
             member.profile.claim.get_or_insert_with(first).total = last.total;
         }
 
-        effects.store_hot(member.profile.number);
-        effects.store_profile(node, member);
-        self.change_wallet(claim.to, |wallet| wallet.credit(points), effects);
         self.add_recovery_line(LineKind::Claim, Account::Earned(node), Account::Wallet(claim.to), points, effects);
         true
     }
 
     pub(crate) fn deduct(&mut self, node: NodeId, points: Points, effects: &mut Effects) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
-        let taken = self.meta.take(&mut member.hot, points);
-        effects.store_hot(member.profile.number);
+        let taken = self.ledger.take(&mut member.hot, points);
         self.add_recovery_line(LineKind::Penalty, Account::Earned(node), Account::Treasury, taken, effects);
         true
     }
 
     pub(crate) fn recover_wallet(&mut self, key: NodeId, balance: Points, effects: &mut Effects) {
         let before = self.wallet_balance(&key);
-        let now_ms = self.meta.stamp_ms;
+        let now_ms = self.clock.stamp_ms;
         if balance > before {
-            let points = self.meta.issue(&mut Hot::default(), balance.minus(before));
-            self.change_wallet(key, |wallet| wallet.credit(points), effects);
+            let points = self.ledger.recover_wallet(key, balance.minus(before), self.settings.level, now_ms);
             self.add_recovery_line(LineKind::Transfer, Account::Treasury, Account::Wallet(key), points, effects);
-        } else if let Some(wallet) = self.wallets.get_mut(&key) {
+        } else if self.ledger.wallets.contains_key(&key) {
             let points = before.minus(balance.max(Points::ZERO));
-            wallet.take(points, now_ms);
-            effects.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
-            self.meta.treasury = self.meta.treasury.plus(points);
+            self.ledger.charge(key, points, now_ms);
             self.add_recovery_line(LineKind::Transfer, Account::Wallet(key), Account::Treasury, points, effects);
         }
     }
 
     fn add_recovery_line(&self, kind: LineKind, from: Account, to: Account, points: Points, effects: &mut Effects) {
-        let line = self.ledger_line(kind, from, to, points, self.meta.stamp_ms);
+        let line = self.ledger_line(kind, from, to, points, self.clock.stamp_ms);
         effects.add_line(LedgerLine { reason: "it followed the restored backup".into(), ..line });
     }
 
@@ -92,7 +83,7 @@ impl State {
     ) -> bool {
         if self.payout(&payout.name).is_some()
             || rows_digest(rows) != payout.digest
-            || payout.paid.points.0 > self.meta.issuable()
+            || payout.paid.points.0 > self.ledger.issuable(self.settings.level)
         {
             return false;
         }
@@ -108,9 +99,9 @@ impl State {
             if self.members.contains_key(&node) {
                 self.issue_lacking(node, points, &purpose, effects);
             } else {
-                let issued = self.meta.issue(&mut Hot::default(), points);
+                let issued = self.ledger.recover_payment(points, self.settings.level);
                 let line =
-                    self.ledger_line(LineKind::Payout, Account::Treasury, Account::Paid, issued, self.meta.stamp_ms);
+                    self.ledger_line(LineKind::Payout, Account::Treasury, Account::Paid, issued, self.clock.stamp_ms);
                 effects.add_line(LedgerLine {
                     reason: format!("earned after the restored backup, and {purpose}"),
                     ..line
@@ -118,8 +109,8 @@ impl State {
             }
         }
 
-        let number = self.payouts.len() as u32 + 1;
-        let round = self.meta.settled;
+        let number = self.ledger.payouts.len() as u32 + 1;
+        let round = self.rounds.settled;
         self.pay_rows(
             Payout { number, round, index: effects.index, returned: None, ..payout.clone() },
             rows.into(),

@@ -79,17 +79,17 @@ pub struct StatementTree {
 impl StatementTree {
     /// Builds the tree of a state whose last command was a settlement.
     pub fn of(state: &State) -> Self {
-        let keys: BTreeSet<&NodeId> = state.members.keys().chain(state.wallets.keys()).collect();
+        let keys: BTreeSet<&NodeId> = state.members.keys().chain(state.ledger.wallets.keys()).collect();
         let holdings: Vec<Holding> = keys.into_iter().map(|key| state.holding(*key)).collect();
         let tree = Tree::new(holdings.iter().map(Holding::hash).collect());
 
         let statement = Statement {
-            cluster: state.meta.cluster.clone(),
-            round: state.meta.settled,
-            index: state.meta.applied,
-            time_ms: state.meta.settled_ms,
-            settlement: state.meta.settled_digest,
-            set_version: state.validators.version,
+            cluster: state.group.cluster.clone(),
+            round: state.rounds.settled,
+            index: state.group.applied,
+            time_ms: state.rounds.settled_ms,
+            settlement: state.rounds.settled_digest,
+            set_version: state.records.validators.version,
             count: holdings.len() as u32,
             root: tree.root(),
         };
@@ -115,19 +115,13 @@ impl StatementStates {
             return;
         }
 
-        self.0.push_front(Arc::new(State {
-            meta: state.meta.clone(),
-            members: state.members.clone(),
-            wallets: state.wallets.clone(),
-            validators: state.validators.clone(),
-            ..State::default()
-        }));
+        self.0.push_front(Arc::new(state.copy_for_statement()));
         self.0.truncate(2);
     }
 
     /// The state after the settlement with this log index.
     pub fn get(&self, index: LogIndex) -> Option<Arc<State>> {
-        self.0.iter().find(|state| state.meta.applied == index).cloned()
+        self.0.iter().find(|state| state.group.applied == index).cloned()
     }
 }
 
@@ -149,28 +143,32 @@ impl State {
 
     /// The number of rounds from one statement to the next; `None` if the cluster makes no statements.
     pub fn statement_rounds(&self) -> Option<u64> {
-        let rounds = self.meta.settings.statement_rounds;
-        if rounds > 0 && self.has(Feature::Statements) && !self.validators.set.is_empty() { Some(rounds) } else { None }
+        let rounds = self.settings.active.statement_rounds;
+        if rounds > 0 && self.has(Feature::Statements) && !self.records.validators.set.is_empty() {
+            Some(rounds)
+        } else {
+            None
+        }
     }
 
     /// The first round after the last settled one that gets a statement.
     pub fn next_statement_round(&self) -> Option<RoundId> {
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         self.statement_rounds().map(|rounds| settled.plus(rounds - settled.0 % rounds))
     }
 
     /// Whether the last settled round gets a statement.
     pub(crate) fn is_statement_due(&self) -> bool {
-        self.statement_rounds().is_some_and(|rounds| self.meta.settled.0.is_multiple_of(rounds))
+        self.statement_rounds().is_some_and(|rounds| self.rounds.settled.0.is_multiple_of(rounds))
     }
 
     /// Whether a statement can be sealed once a quorum has signed it.
     pub fn awaits_statement(&self, statement: &Statement) -> bool {
         self.has(Feature::Statements)
-            && statement.cluster == self.meta.cluster
-            && statement.set_version == self.validators.version
-            && statement.round <= self.meta.settled
-            && self.meta.statement.is_none_or(|last| last.round < statement.round)
+            && statement.cluster == self.group.cluster
+            && statement.set_version == self.records.validators.version
+            && statement.round <= self.rounds.settled
+            && self.ledger.statement.is_none_or(|last| last.round < statement.round)
     }
 
     /// The command that seals the oldest statement with a quorum among these verified signatures.
@@ -180,7 +178,7 @@ impl State {
     ) -> Option<SealStatement> {
         let mut candidates = BTreeMap::new();
         for (validator, statement, signature) in signatures {
-            if self.awaits_statement(statement) && self.validators.get(&validator).is_some() {
+            if self.awaits_statement(statement) && self.records.validators.get(&validator).is_some() {
                 let candidate = candidates.entry((statement.round, statement.payload()));
                 candidate.or_insert((statement, BTreeMap::new())).1.insert(validator, signature);
             }
@@ -188,18 +186,18 @@ impl State {
 
         let (statement, signers) = candidates.into_values().find(|(_, signers)| signers.len() >= self.quorum())?;
         let signed = SignedStatement { statement: statement.clone(), signatures: signers.into_iter().collect() };
-        Some(SealStatement { signed, previous: self.meta.statement })
+        Some(SealStatement { signed, previous: self.ledger.statement })
     }
 
     pub(crate) fn seal_statement(&mut self, seal: &SealStatement, effects: &Effects) -> Result<Reply, Rejection> {
         let statement = &seal.signed.statement;
-        if !self.awaits_statement(statement) || seal.previous != self.meta.statement {
+        if !self.awaits_statement(statement) || seal.previous != self.ledger.statement {
             return Err(Rejection::Unsigned { why: "the statement is outdated or belongs to another cluster".into() });
         }
-        let checked = seal.signed.check(&self.validators.keys(), self.quorum());
+        let checked = seal.signed.check(&self.records.validators.keys(), self.quorum());
         checked.map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
         self.extend_tenure(&ProofScope::of_statement(statement));
-        self.meta.statement = Some(StatementLink { round: statement.round, sealed_at: effects.index });
+        self.ledger.link_statement(StatementLink { round: statement.round, sealed_at: effects.index });
         Ok(Reply::Done)
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! A wallet outlives the member with the same key. It takes over the member's points and its retirement.
 
+use crate::State;
 use crate::base::limits::{EMPTY_WALLET_MS, KEY_STATUSES, RETIRED_KEYS};
 use crate::model::members::KeyStatus;
 use crate::model::points::Wallet;
-use crate::{Effects, RowWrite, State};
 
 impl State {
     /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last,
     /// those with a [`KeyStatus`], and those of the latest former members.
-    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, effects: &mut Effects) {
+    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64) {
         let is_expired = |wallet: &Wallet| {
             let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);
             !can_be_retried
@@ -21,7 +21,7 @@ impl State {
         let mut retired = Vec::new();
         let mut replaced = Vec::new();
         let mut former = Vec::new();
-        for (key, wallet) in self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
+        for (key, wallet) in self.ledger.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
             match (wallet.status.as_deref(), wallet.retired_ms) {
                 (Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }), _) => {}
                 (Some(KeyStatus::Replaced { time_ms, .. }), _) => replaced.push((*time_ms, *key)),
@@ -41,8 +41,7 @@ impl State {
         }
 
         for key in dropped {
-            self.wallets.remove(&key);
-            effects.writes.push(RowWrite::Wallet(key, None));
+            self.ledger.drop_empty_wallet(&key);
         }
     }
 }
@@ -61,7 +60,7 @@ mod tests {
         world.restore(rows.map(|(name, row)| RowWrite::Wallet(node(name), row)));
         world.now_ms = START_MS + EMPTY_WALLET_MS - 10_000;
         world.settle(&SimulatedRound::default());
-        let left: Vec<_> = world.state.wallets.keys().copied().collect();
+        let left: Vec<_> = world.state.ledger.wallets.keys().copied().collect();
         assert_eq!(left, [node("B"), node("C")]);
     }
 
@@ -71,11 +70,11 @@ mod tests {
         let key = |number: u64| node(&number.to_string());
         for number in 0..RETIRED_KEYS as u64 + 3 {
             let wallet = Wallet { empty_since_ms: Some(0), retired_ms: Some(number), ..Wallet::default() };
-            state.wallets.insert(key(number), wallet);
+            state.ledger.for_test().wallets.insert(key(number), wallet);
         }
 
-        state.drop_empty_wallets(EMPTY_WALLET_MS, &mut Effects::default());
-        assert_eq!(state.wallets.len(), RETIRED_KEYS);
+        state.drop_empty_wallets(EMPTY_WALLET_MS);
+        assert_eq!(state.ledger.wallets.len(), RETIRED_KEYS);
         assert_eq!([2, 3].map(|number| state.is_retired(&key(number))), [false, true]);
     }
 }

@@ -15,7 +15,7 @@ impl State {
         to: Option<Digest>,
     ) -> ChangeLogEntry {
         ChangeLogEntry {
-            now_ms: self.meta.stamp_ms,
+            now_ms: self.clock.stamp_ms,
             policy_change: self.has(Feature::PolicyChangeKinds).then_some(kind),
             interval_ms: self.logged_interval_ms(),
             ..ChangeLogEntry::new(subject, name_of(from), name_of(to))
@@ -24,7 +24,7 @@ impl State {
 
     /// See [`ChangeLogEntry::interval_ms`].
     pub(crate) fn logged_interval_ms(&self) -> Option<u64> {
-        self.has(Feature::LoggedInterval).then_some(self.meta.settings.interval_ms)
+        self.has(Feature::LoggedInterval).then_some(self.settings.active.interval_ms)
     }
 }
 

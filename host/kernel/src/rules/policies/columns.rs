@@ -100,7 +100,7 @@ impl Extra {
             Self::LastBanEndMs => members.map(|it| it.profile.last_ban.map_or(0, |ban| signed(ban.end_ms))).collect(),
             Self::Label(column) => {
                 let labels: Vec<_> = members.map(|member| member.label(&column.key)).collect();
-                column.values(&labels, state.meta.level)
+                column.values(&labels, state.settings.level)
             }
             Self::Reading(name) => {
                 let column = report.readings.column(name).unwrap_or_default();

@@ -4,8 +4,8 @@ use super::Activation;
 use super::memory::handover::Switch;
 use crate::model::policies::{PolicyChangeKind, ShadowRun, Slot, SlotRow};
 use crate::{
-    ChangeSubject, ClusterEvent, Decision, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Rejection, Reply,
-    RowWrite, State,
+    ChangeSubject, ClusterEvent, Cure, Decision, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Rejection,
+    Reply, State,
 };
 
 impl State {
@@ -41,26 +41,23 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if slot == Slot::Signing {
-            let what = "the slot: a signing policy cannot run as a simulation; try it with `pingward policy test`";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Cure::TestPolicy.of("the slot: a signing policy cannot run as a simulation"));
         }
         if slot == Slot::Check {
-            let what = "the slot: a check cannot run as a simulation; try it with `pingward check`, or with \
-                        `checks.mode` set to `observe`";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Cure::TryCheck.of("the slot: a check cannot run as a simulation"));
         }
         if policy.is_some_and(|policy| self.policies.get(&policy).is_none_or(|row| row.slot != slot)) {
             return Err(Rejection::UnknownPolicy);
         }
 
         let since = effects.index;
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         let memory_empty = policy.map_or(0, |policy| self.memory_empty(slot, policy, Switch::Activation));
         let strikes_reset = policy.map_or(0, |policy| self.strikes_reset(slot, policy, Switch::Activation));
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         if policy.is_some() && policy == row.active {
             let what = "digest: this policy is active; name a staged one";
-            return Err(Rejection::Malformed { what: what.into() });
+            return Err(Rejection::malformed(what));
         }
 
         let reply = Reply::From { round: settled.next(), memory_empty, strikes_reset };
@@ -72,8 +69,7 @@ impl State {
 
         let old = SlotRow { shadow: row.shadow, ..SlotRow::default() };
         row.shadow = policy.map(|policy| ShadowRun { policy, since, round: settled });
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_unused(slot, &old, effects);
+        self.note_unused(slot, &old);
 
         let format_digest = |policy: Option<Digest>| policy.map_or_else(String::new, |policy| policy.to_string());
         decision.log_change(
@@ -99,9 +95,8 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         let from = row.file_policy.replace(policy);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         if from != Some(policy) {
             let from = from.map_or_else(String::new, |digest| digest.to_string());
             decision.log_change(ChangeSubject::Policy(slot, PolicyStep::InFile), from, policy.to_string(), effects);

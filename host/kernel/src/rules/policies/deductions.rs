@@ -6,7 +6,7 @@ use super::limits::moves_limit;
 use crate::base::limits::DEDUCTING_POLICIES;
 use crate::model::policies::Slot;
 use crate::model::rounds::LargeDeductions;
-use crate::{ChangeSubject, Decision, Effects, Feature, Points, RoundRecord, RowWrite, State};
+use crate::{ChangeSubject, Decision, Effects, Feature, Points, RoundRecord, State};
 
 impl State {
     /// The large deductions that no operator has accepted yet, for each policy.
@@ -14,7 +14,7 @@ impl State {
         self.slot(Slot::Reward).row.large_deductions.as_deref().unwrap_or_default()
     }
 
-    pub(crate) fn note_deductions(&mut self, record: &RoundRecord, effects: &mut Effects) {
+    pub(crate) fn note_deductions(&mut self, record: &RoundRecord) {
         let Some(policy) = self.slot(Slot::Reward).row.active.filter(|_| self.has(Feature::GuardedPolicies)) else {
             return;
         };
@@ -25,11 +25,11 @@ impl State {
             members += 1;
             taken = taken.minus(Points(*points));
         }
-        if taken <= record.issued || members <= moves_limit(record.points.len(), &self.meta.settings) {
+        if taken <= record.issued || members <= moves_limit(record.points.len(), &self.settings.active) {
             return;
         }
 
-        let row = &mut self.slot_mut(Slot::Reward).row;
+        let row = self.policies.row_mut(Slot::Reward);
         let all = row.large_deductions.get_or_insert_default();
         let round = record.round;
         match all.iter_mut().find(|earlier| earlier.policy == policy) {
@@ -41,14 +41,12 @@ impl State {
             None => all.push(LargeDeductions { policy, first_round: round, last_round: round, points: taken, members }),
         }
         all.drain(..all.len().saturating_sub(DEDUCTING_POLICIES));
-        effects.writes.push(RowWrite::Slot(Slot::Reward, Box::new(row.clone())));
     }
 
     /// Ends the reports of large deductions. Returns whether there were any.
     pub(super) fn accept_deductions(&mut self, decision: Decision<'_>, effects: &mut Effects) -> bool {
-        let row = &mut self.slot_mut(Slot::Reward).row;
+        let row = self.policies.row_mut(Slot::Reward);
         let Some(accepted) = row.large_deductions.take() else { return false };
-        effects.writes.push(RowWrite::Slot(Slot::Reward, Box::new(row.clone())));
 
         let points = accepted.iter().fold(Points::ZERO, |sum, report| sum.plus(report.points));
         decision.log_change(ChangeSubject::Deductions, String::new(), points.to_string(), effects);

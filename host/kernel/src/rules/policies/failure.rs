@@ -6,7 +6,7 @@
 use crate::base::limits::{FAILING_MS, FAILING_ROLLBACK_MS, FAULT_WINDOW_ROUNDS};
 use crate::model::checks::CheckMode;
 use crate::model::policies::{FaultKind, FaultSeries, PolicyFailure, Slot, SlotRow};
-use crate::{Effects, Feature, RowWrite, State};
+use crate::{Feature, State};
 
 impl SlotRow {
     /// The failures since an operator last chose the slot's policy, oldest first.
@@ -24,25 +24,19 @@ impl SlotRow {
 
 impl State {
     /// Stores a fault of the slot's active policy in the last settled round.
-    pub(crate) fn note_failure(
-        &mut self,
-        slot: Slot,
-        kind: Option<FaultKind>,
-        rolls_back: bool,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn note_failure(&mut self, slot: Slot, kind: Option<FaultKind>, rolls_back: bool) {
         if !self.has(Feature::PolicyFailures) {
             return;
         }
 
         let Some((policy, active)) = self.active(slot) else { return };
         let name = active.description.name.clone();
-        let round = self.meta.settled;
-        let time_ms = self.meta.settled_ms;
+        let round = self.rounds.settled;
+        let time_ms = self.rounds.settled_ms;
         let has_series = slot != Slot::Signing && self.has(Feature::GuardedPolicies);
         let series = has_series.then(|| self.continue_series(slot));
 
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         let failures = row.failures.get_or_insert_default();
         // The list stays short: it has one entry for each kind, and an activation empties it.
         let earlier = failures.iter().position(|failure| failure.policy == policy && failure.kind == kind);
@@ -50,14 +44,13 @@ impl State {
         let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
 
         failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback, series });
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
 
     /// The series of faults after one more in the last settled round.
     fn continue_series(&self, slot: Slot) -> FaultSeries {
         match self.recent_failure(slot).and_then(|failure| failure.series) {
             Some(series) => FaultSeries { rounds: series.rounds.saturating_add(1), ..series },
-            None => FaultSeries { first_round: self.meta.settled, rounds: 1 },
+            None => FaultSeries { first_round: self.rounds.settled, rounds: 1 },
         }
     }
 
@@ -66,8 +59,8 @@ impl State {
     pub fn recent_failure(&self, slot: Slot) -> Option<&PolicyFailure> {
         let is_recent = |failure: &&PolicyFailure| {
             let period_ms = if failure.caused_rollback { FAILING_ROLLBACK_MS } else { FAILING_MS };
-            self.meta.settled_ms.saturating_sub(failure.time_ms) < period_ms
-                || self.meta.settled.since(failure.round) < FAULT_WINDOW_ROUNDS
+            self.rounds.settled_ms.saturating_sub(failure.time_ms) < period_ms
+                || self.rounds.settled.since(failure.round) < FAULT_WINDOW_ROUNDS
         };
         let row = &self.slot(slot).row;
         let priority = |failure: &&PolicyFailure| (Some(failure.policy) == row.active, failure.caused_rollback);
@@ -85,14 +78,10 @@ impl State {
     }
 
     /// Moves the times of failures back with the cluster's time, so that they do not stay recent until it returns.
-    pub(crate) fn rewind_failures(&mut self, to_ms: u64, effects: &mut Effects) {
+    pub(crate) fn rewind_failures(&mut self, to_ms: u64) {
         for slot in Slot::ALL {
-            let row = &mut self.slot_mut(slot).row;
-            if row.failures().iter().any(|failure| failure.time_ms > to_ms) {
-                for failure in row.failures.iter_mut().flatten() {
-                    failure.time_ms = failure.time_ms.min(to_ms);
-                }
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            for failure in self.policies.row_mut(slot).failures.iter_mut().flatten() {
+                failure.time_ms = failure.time_ms.min(to_ms);
             }
         }
     }
@@ -189,7 +178,7 @@ mod tests {
     fn a_rewind_moves_the_time_of_a_failure() {
         let mut world = world(10_000);
         settle(&mut world, 1, Some(FaultKind::Trap));
-        world.state.rewind_failures(5, &mut Effects::default());
+        world.state.rewind_failures(5);
         assert_eq!(world.state.slot(Slot::Ban).row.failures()[0].time_ms, 5);
     }
 

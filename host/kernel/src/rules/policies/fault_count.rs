@@ -5,18 +5,17 @@
 
 use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS};
 use crate::model::policies::{DeadlineLeaders, Fault, FaultKind, Slot, SlotRow};
-use crate::{ClusterEvent, Effects, Feature, NodeId, PolicyEventKind, RoundId, RowWrite, State};
+use crate::{ClusterEvent, Effects, Feature, NodeId, PolicyEventKind, RoundId, State};
 
 impl State {
     /// Counts the slot's fault in `round`, if any.
     pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, effects: &mut Effects) {
-        let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
+        let leader = self.group.leader.filter(|_| self.has(Feature::DeadlineLeaders));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
         let continues_series = fault.is_some() && self.has(Feature::FaultSeries);
 
-        let row = &mut self.slot_mut(slot).row;
-        let before = row.clone();
-        row.faults_in_a_row = continues_series.then(|| before.faults_in_a_row.unwrap_or(0).saturating_add(1));
+        let row = self.policies.row_mut(slot);
+        row.faults_in_a_row = continues_series.then(|| row.faults_in_a_row.unwrap_or(0).saturating_add(1));
         row.limiting_setting = limit.map(String::from);
         row.faults.retain(|at| round.since(*at) < FAULT_WINDOW_ROUNDS);
 
@@ -24,9 +23,6 @@ impl State {
             row.note_memory_update();
             row.deadline_faults = 0;
             row.deadline_leaders = None;
-            if *row != before {
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            }
             return;
         };
 
@@ -49,8 +45,7 @@ impl State {
         let policy = row.active;
         let mut detail = self.describe_fault(slot, fault);
         let rolls_back = self.legacy_begin_rollback(slot, round, &mut detail);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(self.slot(slot).row.clone())));
-        self.note_failure(slot, Some(fault.kind), rolls_back, effects);
+        self.note_failure(slot, Some(fault.kind), rolls_back);
 
         let kind = PolicyEventKind::Fault;
         effects.events.push(ClusterEvent::Policy { slot, policy, kind, round, detail: detail.clone() });
@@ -75,15 +70,14 @@ impl State {
     }
 
     /// Notes that the active policy has decided a round with members, and without a fault.
-    pub(crate) fn note_decided_round(&mut self, slot: Slot, effects: &mut Effects) {
+    pub(crate) fn note_decided_round(&mut self, slot: Slot) {
         let row = &self.slot(slot).row;
         if !self.has(Feature::SafeDefaults) || row.has_decided.is_some() || row.is_at_last_resort() {
             return;
         }
 
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         row.has_decided = Some(true);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
 }
 

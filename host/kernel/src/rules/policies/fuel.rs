@@ -21,13 +21,13 @@ impl PolicyUsage {
 impl State {
     /// The active policy's last call with high fuel, for as long as a fault would be recent. A raised limit ends it at once.
     pub fn high_fuel(&self, slot: Slot) -> Option<FuelUse> {
-        let mut usage = self.meta.policy_usage?;
+        let mut usage = self.policies.usage?;
         let used = (*usage.high_fuel_mut(slot)?)?;
 
-        let rounds = self.meta.settled.since(used.round);
+        let rounds = self.rounds.settled.since(used.round);
         let is_recent =
-            rounds < FAULT_WINDOW_ROUNDS || rounds.saturating_mul(self.meta.settings.interval_ms) < FAILING_MS;
-        (is_recent && used.percent(&self.meta.settings) >= HIGH_FUEL_PERCENT).then_some(used)
+            rounds < FAULT_WINDOW_ROUNDS || rounds.saturating_mul(self.settings.active.interval_ms) < FAILING_MS;
+        (is_recent && used.percent(&self.settings.active) >= HIGH_FUEL_PERCENT).then_some(used)
     }
 
     pub(crate) fn note_fuel(&mut self, record: &RoundRecord) {
@@ -37,8 +37,8 @@ impl State {
 
         for call in record.slots.iter().filter(|call| call.called && call.fault.is_none()) {
             let used = FuelUse { round: record.round, fuel: call.fuel, members: record.members.len() as u64 };
-            if used.percent(&self.meta.settings) >= HIGH_FUEL_PERCENT
-                && let Some(last) = self.meta.policy_usage.get_or_insert_default().high_fuel_mut(call.slot)
+            if used.percent(&self.settings.active) >= HIGH_FUEL_PERCENT
+                && let Some(last) = self.policies.usage_mut().high_fuel_mut(call.slot)
             {
                 *last = Some(used);
             }

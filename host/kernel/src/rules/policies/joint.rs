@@ -51,7 +51,7 @@ impl State {
             let slot = self.policies.get(&policy).ok_or(Rejection::UnknownPolicy)?.slot;
             if activations.iter().any(|other| other.slot == slot) {
                 let what = format!("digests: two policies are for the {slot} slot; name one");
-                return Err(Rejection::Malformed { what });
+                return Err(Rejection::malformed(what));
             }
             activations.push(Activation { slot, policy, round, emergency });
         }
@@ -69,7 +69,7 @@ impl State {
         }
 
         let Some(&first) = rounds.first() else {
-            return Err(Rejection::Malformed { what: "digests: name at least one policy".into() });
+            return Err(Rejection::malformed("digests: name at least one policy"));
         };
         if rounds.iter().all(|round| *round == first) {
             return Ok(first);

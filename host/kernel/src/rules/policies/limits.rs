@@ -2,7 +2,7 @@
 
 use crate::model::policies::memory::{deflate_delta, xor};
 use crate::model::policies::{Fault, FaultKind, Slot, Tariff};
-use crate::{Answer, BasisPoints, Effects, Feature, RowWrite, Settings, Settle, State};
+use crate::{Answer, BasisPoints, Feature, Settings, Settle, State};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
@@ -89,15 +89,15 @@ impl State {
         if !self.has(Feature::SteadyShares) {
             return queued;
         }
-        let earlier = self.meta.policy_usage.and_then(|usage| usage.most_members).unwrap_or(0);
+        let earlier = self.policies.usage.and_then(|usage| usage.most_members).unwrap_or(0);
         self.members.len().max(earlier as usize)
     }
 
     /// The settings for a call of a policy, whose check knows only the queue. The limit of points is spread over the
     /// queue and rounded up; `apply` enforces the exact limit.
     pub fn call_settings(&self) -> Settings {
-        let mut settings = self.meta.settings.clone();
-        let queued = self.queue.len();
+        let mut settings = self.settings.active.clone();
+        let queued = self.members.queue.len();
         if queued > 0 {
             let limit = settings.points_member.saturating_mul(self.members_for_points(queued) as u64);
             settings.points_member = limit.div_ceil(queued as u64);
@@ -114,12 +114,12 @@ impl State {
 
         let raised = self.slot(slot).row.raised_limits.as_deref();
         let is_stricter =
-            |name: &str| self.meta.settings.number(name).is_some_and(|now| now < highest_limit(name, raised));
+            |name: &str| self.settings.active.number(name).is_some_and(|now| now < highest_limit(name, raised));
         let name = fault.limits().find(|name| is_stricter(name))?;
 
         // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
         if fault == FaultKind::Points
-            && let Some(needed) = self.meta.policy_usage
+            && let Some(needed) = self.policies.usage
             && let members = self.members_for_points(needed.members as usize)
             && needed.points > highest_limit(name, raised).saturating_mul(members as u64)
         {
@@ -135,40 +135,36 @@ impl State {
             return;
         }
 
-        let mut usage = self.meta.policy_usage.unwrap_or_default();
+        let names_payer = self.has(Feature::PayingPolicy);
+        let usage = self.policies.usage_mut();
         if let Answer::Columns(columns) = &settle.reward.answer
             && let points @ 1.. = sum_positive(&columns.points)
         {
             usage.members = columns.points.len() as u32;
             usage.points = u64::try_from(points).unwrap_or(u64::MAX);
             usage.reward_fuel = settle.reward.fuel;
-            usage.paying_policy = settle.reward.policy.filter(|_| self.has(Feature::PayingPolicy));
+            usage.paying_policy = settle.reward.policy.filter(|_| names_payer);
         }
         if let Answer::Columns(_) = &settle.ban.answer {
             usage.ban_fuel = settle.ban.fuel;
         }
-        self.meta.policy_usage = Some(usage);
     }
 
     pub(crate) fn note_most_members(&mut self, members: usize) {
         if self.has(Feature::SteadyShares) {
-            self.meta.policy_usage.get_or_insert_default().most_members = Some(members as u32);
+            self.policies.usage_mut().most_members = Some(members as u32);
         }
     }
 
     /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
-    pub(crate) fn note_raised_limits(&mut self, effects: &mut Effects) {
+    pub(crate) fn note_raised_limits(&mut self) {
         if !self.has(Feature::LoweredLimits) {
             return;
         }
 
         for slot in Slot::OF_ROUNDS {
-            let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.meta.settings);
-            let row = &mut self.slot_mut(slot).row;
-            if row.raised_limits != raised {
-                row.raised_limits = raised;
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            }
+            let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.settings.active);
+            self.policies.row_mut(slot).raised_limits = raised;
         }
     }
 }

@@ -17,14 +17,14 @@ fn could_earn(member: &Member) -> bool {
 impl State {
     /// If the pay has stopped: the rounds without it, and the members that could earn now.
     pub fn stopped_pay(&self) -> Option<(u64, usize)> {
-        let flow = self.meta.policy_usage?.pay_flow.filter(|flow| flow.has_stopped())?;
+        let flow = self.policies.usage?.pay_flow.filter(|flow| flow.has_stopped())?;
         let members = self.queued().filter(|(_, member)| could_earn(member)).count();
         if members > 0 { Some((flow.pause, members)) } else { None }
     }
 
     /// Whether nobody is paid, and that may be intended: there never was any pay, or an operator accepted the pause.
     pub fn is_pay_idle(&self) -> bool {
-        let flow = self.meta.policy_usage.and_then(|usage| usage.pay_flow);
+        let flow = self.policies.usage.and_then(|usage| usage.pay_flow);
         flow.is_some_and(|flow| !flow.is_expected && flow.pause >= STOP_ROUNDS)
     }
 
@@ -33,14 +33,14 @@ impl State {
             return;
         }
 
-        let mut usage = self.meta.policy_usage.unwrap_or_default();
+        let mut usage = self.policies.usage.unwrap_or_default();
         let flow = usage.pay_flow.get_or_insert_default();
         if record.issued > Points::ZERO {
             *flow = flow.after_pay();
         } else if self.queued().any(|(_, member)| could_earn(member)) {
             flow.pause += 1;
         }
-        self.meta.policy_usage = Some(usage);
+        *self.policies.usage_mut() = usage;
     }
 
     /// Accepts the reported deductions. Also accepts the pause of the pay, unless the deductions were the only report:
@@ -50,9 +50,9 @@ impl State {
             return Reply::Done;
         }
 
-        let flow = self.meta.policy_usage.as_mut().and_then(|usage| usage.pay_flow.as_mut());
+        let flow = self.policies.usage.and_then(|usage| usage.pay_flow);
         if let Some(flow) = flow.filter(|flow| flow.is_expected) {
-            flow.is_expected = false;
+            self.policies.usage_mut().pay_flow.get_or_insert(flow).is_expected = false;
             decision.log_change(ChangeSubject::PayPause, "".into(), flow.pause.to_string(), effects);
         }
         Reply::Done

@@ -9,8 +9,7 @@ use super::{IncomingMemory, Switch};
 use crate::base::limits::{NOTICE_ROUNDS, ROLLED_BACK_POLICIES};
 use crate::model::policies::{LastRollback, PolicyChangeKind, ScheduledActivation, Slot, SlotRow};
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, Decision, Digest, Effects, Feature, PolicyStep, Rejection, Reply,
-    RowWrite, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, Decision, Digest, Effects, Feature, PolicyStep, Rejection, Reply, State,
 };
 
 mod legacy;
@@ -59,15 +58,14 @@ impl SlotRow {
 
 impl State {
     /// Remembers the policy that a rollback has ended or cancelled, so that a file does not bring it back unnoticed.
-    pub(crate) fn note_rolled_back(&mut self, slot: Slot, policy: Option<Digest>, effects: &mut Effects) {
+    pub(crate) fn note_rolled_back(&mut self, slot: Slot, policy: Option<Digest>) {
         let Some(policy) = policy.filter(|_| self.has(Feature::GuardedPolicies)) else { return };
 
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         row.forget_rollback_of(policy);
         let all = row.rolled_back.get_or_insert_default();
         all.push(policy);
         all.drain(..all.len().saturating_sub(ROLLED_BACK_POLICIES));
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
 
     /// The scheduled activation that a rollback would cancel. A scheduled rollback is none, so a repeat changes nothing.
@@ -79,17 +77,11 @@ impl State {
     }
 
     /// Drops the scheduled activation, and returns its line for the change log.
-    pub(crate) fn cancel(
-        &mut self,
-        slot: Slot,
-        scheduled: ScheduledActivation,
-        effects: &mut Effects,
-    ) -> ChangeLogEntry {
-        let row = &mut self.slot_mut(slot).row;
+    pub(crate) fn cancel(&mut self, slot: Slot, scheduled: ScheduledActivation) -> ChangeLogEntry {
+        let row = self.policies.row_mut(slot);
         row.scheduled = None;
         let active = row.active;
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, effects);
+        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() });
         self.cancellation(slot, scheduled, active)
     }
 
@@ -102,7 +94,7 @@ impl State {
         let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, effects) };
         self.check_approved(&previous)?;
 
-        let round = self.meta.settled.plus(NOTICE_ROUNDS);
+        let round = self.rounds.settled.plus(NOTICE_ROUNDS);
         let strikes_reset = self.strikes_reset(slot, previous, Switch::Rollback);
         // A rollback is already scheduled, automatically or by an earlier request.
         let reply = match scheduled.filter(|s| s.is_rollback || s.policy == Some(previous) && s.round <= round) {
@@ -118,16 +110,15 @@ impl State {
                 let handover = self.handover(slot, previous, Switch::Rollback);
                 let is_restored = handover.is_some_and(|it| it.source() == IncomingMemory::Restored);
                 let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous, Switch::Rollback) };
-                self.slot_mut(slot).row.forget_rollback_of(previous);
+                self.policies.row_mut(slot).forget_rollback_of(previous);
                 self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), effects);
                 Reply::From { round, memory_empty, strikes_reset }
             }
         };
 
         if self.has(Feature::FinalRollbacks) {
-            let row = &mut self.slot_mut(slot).row;
+            let row = self.policies.row_mut(slot);
             row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
-            effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         }
         Ok(reply)
     }
@@ -150,9 +141,9 @@ impl State {
             return Ok(Reply::From { round: scheduled.round, memory_empty: 0, strikes_reset: 0 });
         }
 
-        let line = self.cancel(slot, scheduled, effects);
+        let line = self.cancel(slot, scheduled);
         effects.add_change(ChangeLogEntry { by: Some(by), ..line });
-        Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
+        Ok(Reply::From { round: self.rounds.settled.next(), memory_empty: 0, strikes_reset: 0 })
     }
 
     pub(crate) fn roll_back_by_operator(
@@ -163,9 +154,9 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let SlotRow { active, scheduled: before, .. } = self.slot(slot).row;
         if let Some(scheduled) = self.cancellable(slot) {
-            decision.log(self.cancel(slot, scheduled, effects), effects);
-            self.note_rolled_back(slot, scheduled.policy, effects);
-            return Ok(Reply::Cancelled { policy: scheduled.policy, next: self.meta.settled.next() });
+            decision.log(self.cancel(slot, scheduled), effects);
+            self.note_rolled_back(slot, scheduled.policy);
+            return Ok(Reply::Cancelled { policy: scheduled.policy, next: self.rounds.settled.next() });
         }
 
         let reply = self.rollback(slot, decision.by, effects)?;
@@ -176,7 +167,7 @@ impl State {
         {
             let subject = ChangeSubject::Policy(slot, PolicyStep::Scheduled { round, emergency: false });
             decision.log(self.policy_change(subject, PolicyChangeKind::Rollback, active, scheduled.policy), effects);
-            self.note_rolled_back(slot, active, effects);
+            self.note_rolled_back(slot, active);
         }
         Ok(reply)
     }

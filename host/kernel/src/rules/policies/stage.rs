@@ -4,8 +4,6 @@
 //!
 //! Invariant: the number of rows is limited. Uploads and candidates per slot are limited, and unused ones expire.
 
-use std::sync::Arc;
-
 use super::memory::handover::Switch;
 use crate::base::limits::{
     APPROVAL_MS, CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES,
@@ -15,19 +13,19 @@ use crate::model::access::OperatorRole;
 use crate::model::policies::{PolicyRow, Slot, SlotRow, WasiAnswers};
 use crate::{
     ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Ready,
-    Rejection, Removed, Reply, RoundId, RowWrite, Seat, Stage, State, Unready,
+    Rejection, Removed, Reply, RoundId, Seat, Stage, State, Unready,
 };
 
 impl State {
-    pub(crate) fn store_chunk(&mut self, chunk: &Chunk, effects: &mut Effects) -> Result<Reply, Rejection> {
-        if self.components.contains_key(&chunk.component) {
+    pub(crate) fn store_chunk(&mut self, chunk: &Chunk) -> Result<Reply, Rejection> {
+        if self.policies.components.contains_key(&chunk.component) {
             if self.is_unused_component(&chunk.component) {
-                self.touch_unused_component(chunk.component);
+                self.policies.touch_unused(chunk.component, self.rounds.settled);
             }
             return Ok(Reply::Received { bytes: chunk.size });
         }
 
-        let received = self.uploaded_bytes(&chunk.component);
+        let received = self.policies.uploaded_bytes(&chunk.component);
         let reject = |why: &str| Err(Rejection::BadChunk { received: received as u32, why: why.to_string() });
         let offset = chunk.offset as usize;
         let max_bytes = if self.has(Feature::LargeComponents) { COMPONENT_BYTES } else { SMALL_COMPONENT_BYTES };
@@ -37,7 +35,7 @@ impl State {
         if chunk.bytes.is_empty() || chunk.bytes.len() > CHUNK_BYTES {
             return reject("a piece must have 1 byte to 256 KiB");
         }
-        if self.uploads.get(&chunk.component).is_some_and(|(size, _)| *size != chunk.size) {
+        if self.policies.uploads.get(&chunk.component).is_some_and(|(size, _)| *size != chunk.size) {
             return reject("an earlier piece named another size");
         }
 
@@ -51,25 +49,20 @@ impl State {
             return reject("there are more bytes than the named size");
         }
 
-        self.touch_unused_component(chunk.component);
-        self.drop_unused_components(|at, _| at >= UNUSED_COMPONENTS, effects);
-        let (_, bytes) = self.uploads.entry(chunk.component).or_insert_with(|| (chunk.size, Vec::new()));
-        bytes.extend_from_slice(&chunk.bytes);
-        if bytes.len() < chunk.size as usize {
-            let bytes = bytes.len() as u32;
-            self.write_upload(chunk.component, offset, effects);
+        self.policies.touch_unused(chunk.component, self.rounds.settled);
+        self.drop_unused_components(|at, _| at >= UNUSED_COMPONENTS);
+        let bytes = self.policies.add_piece(chunk) as u32;
+        if bytes < chunk.size {
             return Ok(Reply::Received { bytes });
         }
 
-        let component = self.remove_upload(chunk.component, effects).expect("the piece was added to this upload");
+        let component = self.policies.remove_upload(chunk.component).expect("the piece was added to this upload");
         if Digest::of(&component) != chunk.component {
-            self.meta.unused_components.retain(|(component, _)| *component != chunk.component);
+            self.policies.forget_unused(chunk.component);
             return Err(Rejection::BadChunk { received: 0, why: "the complete component has another digest".into() });
         }
 
-        let component: Arc<[u8]> = component.into();
-        self.components.insert(chunk.component, component.clone());
-        effects.writes.push(RowWrite::Component(chunk.component, Some(component)));
+        self.policies.add_component(chunk.component, component.into());
         Ok(Reply::Received { bytes: chunk.size })
     }
 
@@ -94,11 +87,11 @@ impl State {
         let config_digest = Digest::of(stage.config.as_bytes());
         let policy = Digest::of_policy(stage.component, config_digest);
         if self.policies.get(&policy).is_some_and(|row| row.slot != stage.slot) {
-            return Err(Rejection::Malformed { what: "this component is for another slot".into() });
+            return Err(Rejection::malformed("this component is for another slot"));
         }
         // The description defines the size of stored memory, so it must not change for the same digest.
         if self.policies.get(&policy).is_some_and(|row| row.description != stage.description) {
-            return Err(Rejection::Malformed { what: "this policy's description differs from its earlier one".into() });
+            return Err(Rejection::malformed("this policy's description differs from its earlier one"));
         }
 
         let known = self.policies.get(&policy);
@@ -113,20 +106,19 @@ impl State {
             config_digest,
             description: stage.description.clone(),
             ready_seats: ready,
-            staged: self.meta.settled,
-            unused_since: self.meta.settled,
+            staged: self.rounds.settled,
+            unused_since: self.rounds.settled,
             unready_seats: unready,
             ready_validators,
             unready_validators,
             approvals: known.and_then(|row| row.approvals.clone()),
         };
 
-        self.meta.unused_components.retain(|(component, _)| *component != stage.component);
-        let evicted = self.evict_candidate(stage.slot, &policy, effects);
-        effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
-        self.policies.insert(policy, row);
+        self.policies.forget_unused(stage.component);
+        let evicted = self.evict_candidate(stage.slot, &policy);
+        self.policies.stage(policy, row);
         if let Some((_, removed)) = &evicted {
-            self.drop_components(|unused| *unused == removed.component, effects);
+            self.drop_components(|unused| *unused == removed.component);
         }
 
         let subject = ChangeSubject::Policy(stage.slot, PolicyStep::Staged);
@@ -141,7 +133,7 @@ impl State {
             slot: stage.slot,
             policy: Some(policy),
             kind: PolicyEventKind::Staged,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             detail: stage.description.name.clone(),
         });
 
@@ -153,41 +145,40 @@ impl State {
 
     /// Checks that the component is uploaded, and that the config and the description suit the slot.
     fn check_stage(&self, stage: &Stage) -> Result<(), Rejection> {
-        if !self.components.contains_key(&stage.component) {
+        if !self.policies.components.contains_key(&stage.component) {
             return Err(Rejection::UnknownPolicy);
         }
         if stage.config.len() > CONFIG_BYTES {
-            return Err(Rejection::Malformed { what: format!("the config is longer than {CONFIG_BYTES} bytes") });
+            return Err(Rejection::malformed(format!("the config is longer than {CONFIG_BYTES} bytes")));
         }
 
-        if u64::from(stage.description.memory_bytes) > self.meta.settings.state_bytes {
-            let what = format!("memory-bytes is above {}", self.meta.settings.state_bytes);
-            return Err(Rejection::Malformed { what });
+        if u64::from(stage.description.memory_bytes) > self.settings.active.state_bytes {
+            let what = format!("memory-bytes is above {}", self.settings.active.state_bytes);
+            return Err(Rejection::malformed(what));
         }
         if !Slot::OF_ROUNDS.contains(&stage.slot) && stage.description.memory_bytes != 0 {
             let what = format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
-            return Err(Rejection::Malformed { what });
+            return Err(Rejection::malformed(what));
         }
 
         if (stage.slot == Slot::Check) != stage.description.transport.is_some() {
-            return Err(Rejection::Malformed { what: "this component is for another slot".into() });
+            return Err(Rejection::malformed("this component is for another slot"));
         }
         Ok(())
     }
 
     pub(crate) fn mark_ready(&mut self, ready: Ready, effects: &mut Effects) -> Result<Reply, Rejection> {
-        if !self.meta.seats.iter().any(|row| row.seat == ready.seat) {
+        if !self.group.seats.iter().any(|row| row.seat == ready.seat) {
             return Err(Rejection::UnknownNode);
         }
 
-        let row = self.policies.get_mut(&ready.policy).ok_or(Rejection::UnknownPolicy)?;
+        let row = self.policies.policy_mut(&ready.policy).ok_or(Rejection::UnknownPolicy)?;
         if !row.ready_seats.contains(&ready.seat) {
             row.ready_seats.push(ready.seat);
             row.ready_seats.sort();
             row.unready_seats.retain(|(seat, _)| *seat != ready.seat);
 
             let slot = row.slot;
-            effects.writes.push(RowWrite::Policy(ready.policy, Some(Box::new(row.clone()))));
             self.notify_readiness(slot, ready.policy, PolicyEventKind::Ready, ready.seat, "", effects);
         }
         Ok(Reply::Done)
@@ -196,11 +187,11 @@ impl State {
     /// Stores that a super cannot run a policy. This withdraws its acknowledgement, which an activation needs from a
     /// majority. An active policy stays active.
     pub(crate) fn mark_unready(&mut self, unready: &Unready, effects: &mut Effects) -> Result<Reply, Rejection> {
-        if !self.meta.seats.iter().any(|row| row.seat == unready.seat) {
+        if !self.group.seats.iter().any(|row| row.seat == unready.seat) {
             return Err(Rejection::UnknownNode);
         }
 
-        let row = self.policies.get_mut(&unready.policy).ok_or(Rejection::UnknownPolicy)?;
+        let row = self.policies.policy_mut(&unready.policy).ok_or(Rejection::UnknownPolicy)?;
         let why = truncate(&unready.reason, REASON_BYTES);
         let report = (unready.seat, why.to_string());
         if row.unready_seats.contains(&report) {
@@ -213,7 +204,6 @@ impl State {
         row.unready_seats.sort();
 
         let slot = row.slot;
-        effects.writes.push(RowWrite::Policy(unready.policy, Some(Box::new(row.clone()))));
         self.notify_readiness(slot, unready.policy, PolicyEventKind::Unready, unready.seat, why, effects);
         Ok(Reply::Done)
     }
@@ -235,60 +225,52 @@ impl State {
         why: &str,
         effects: &mut Effects,
     ) {
-        let row = self.meta.seats.iter().find(|row| row.seat == seat);
+        let row = self.group.seats.iter().find(|row| row.seat == seat);
         let super_name = row.map_or_else(String::new, |row| row.holder.display_name());
         let detail = if why.is_empty() { super_name } else { format!("{super_name}: {why}") };
         effects.events.push(ClusterEvent::Policy {
             slot,
             policy: Some(policy),
             kind,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             detail,
         });
     }
 
     fn is_unused_component(&self, component: &Digest) -> bool {
-        self.meta.unused_components.iter().any(|(unused, _)| unused == component)
-    }
-
-    /// Moves a component to the front of `unused_components`, or adds it there, because a piece of it has arrived.
-    fn touch_unused_component(&mut self, component: Digest) {
-        self.meta.unused_components.retain(|(unused, _)| *unused != component);
-        self.meta.unused_components.insert(0, (component, self.meta.settled));
+        self.policies.unused_components.iter().any(|(unused, _)| unused == component)
     }
 
     /// Drops components that no policy uses yet, complete or not. `selects` gets the position of each, the latest
     /// first, and the last settled round when its last piece arrived.
-    fn drop_unused_components(&mut self, selects: impl Fn(usize, RoundId) -> bool, effects: &mut Effects) {
-        let unused = core::mem::take(&mut self.meta.unused_components);
-        let (dropped, kept): (Vec<_>, Vec<_>) =
-            unused.into_iter().enumerate().partition(|(at, (_, since))| selects(*at, *since));
-        self.meta.unused_components = kept.into_iter().map(|(_, component)| component).collect();
-        for (_, (component, _)) in dropped {
-            self.remove_upload(component, effects);
-            self.drop_components(|unused| *unused == component, effects);
+    fn drop_unused_components(&mut self, selects: impl Fn(usize, RoundId) -> bool) {
+        let unused = self.policies.unused_components.iter().enumerate();
+        let dropped = unused.filter(|(at, (_, since))| selects(*at, *since));
+        for component in dropped.map(|(_, (component, _))| *component).collect::<Vec<_>>() {
+            self.policies.forget_unused(component);
+            self.policies.remove_upload(component);
+            self.drop_components(|unused| *unused == component);
         }
     }
 
     /// Marks the policies that `before` refers to as unused since the last settled round, except those that are still
     /// in use.
-    pub(crate) fn note_unused(&mut self, slot: Slot, before: &SlotRow, effects: &mut Effects) {
-        let settled = self.meta.settled;
+    pub(crate) fn note_unused(&mut self, slot: Slot, before: &SlotRow) {
+        let settled = self.rounds.settled;
         for policy in before.policies() {
             if self.uses_policy(slot, &policy) {
                 continue;
             }
-            if let Some(row) = self.policies.get_mut(&policy).filter(|row| row.unused_since != settled) {
+            if let Some(row) = self.policies.policy_mut(&policy) {
                 row.unused_since = settled;
-                effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
             }
         }
     }
 
     /// Drops policies and components that have been unused for more than [`CANDIDATE_ROUNDS`]. While policies need
     /// approval, candidates wait longer.
-    pub(crate) fn drop_stale_policies(&mut self, settled: RoundId, effects: &mut Effects) {
-        let approval_rounds = self.approvers().map_or(0, |_| APPROVAL_MS / self.meta.settings.interval_ms.max(1));
+    pub(crate) fn drop_stale_policies(&mut self, settled: RoundId) {
+        let approval_rounds = self.approvers().map_or(0, |_| APPROVAL_MS / self.settings.active.interval_ms.max(1));
         let is_stale = |(digest, row): &(&Digest, &PolicyRow)| {
             settled.since(row.unused_since) > CANDIDATE_ROUNDS.max(approval_rounds)
                 && !self.uses_policy(row.slot, digest)
@@ -296,14 +278,13 @@ impl State {
         let dropped: Vec<Digest> = self.policies.iter().filter(is_stale).map(|(digest, _)| *digest).collect();
 
         for digest in &dropped {
-            self.policies.remove(digest);
-            effects.writes.push(RowWrite::Policy(*digest, None));
+            self.policies.unstage(digest);
         }
         if !dropped.is_empty() {
-            self.drop_components(|_| true, effects);
+            self.drop_components(|_| true);
         }
 
-        self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS, effects);
+        self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS);
     }
 
     /// The candidate that makes room for `new`: the oldest one, if the slot has [`CANDIDATES`] of them. Rejecting the new
@@ -316,24 +297,22 @@ impl State {
         candidates.into_iter().min().filter(|_| needs_room).map(|(_, oldest)| oldest)
     }
 
-    fn evict_candidate(&mut self, slot: Slot, new: &Digest, effects: &mut Effects) -> Option<(Digest, PolicyRow)> {
+    fn evict_candidate(&mut self, slot: Slot, new: &Digest) -> Option<(Digest, PolicyRow)> {
         let oldest = self.candidate_to_evict(slot, new)?;
-        effects.writes.push(RowWrite::Policy(oldest, None));
-        self.policies.remove(&oldest).map(|row| (oldest, row))
+        self.policies.unstage(&oldest).map(|row| (oldest, row))
     }
 
     /// Drops the components that `selects` selects, except those that a policy uses and those that are still waiting to
     /// be staged.
-    fn drop_components(&mut self, selects: impl Fn(&Digest) -> bool, effects: &mut Effects) {
+    fn drop_components(&mut self, selects: impl Fn(&Digest) -> bool) {
         let is_needed = |component: &Digest| {
             self.is_unused_component(component) || self.policies.values().any(|row| row.component == *component)
         };
-        let unused = self.components.keys().filter(|component| selects(component) && !is_needed(component));
+        let unused = self.policies.components.keys().filter(|component| selects(component) && !is_needed(component));
         let unused: Vec<Digest> = unused.copied().collect();
 
         for component in unused {
-            self.components.remove(&component);
-            effects.writes.push(RowWrite::Component(component, None));
+            self.policies.remove_component(&component);
         }
     }
 }
@@ -362,7 +341,7 @@ mod tests {
 
     /// The numbers of incomplete uploads and of complete components.
     fn component_counts(world: &World) -> (usize, usize) {
-        (world.state.uploads.len(), world.state.components.len())
+        (world.state.policies.uploads.len(), world.state.policies.components.len())
     }
 
     #[test]
@@ -373,7 +352,7 @@ mod tests {
         }
         assert_eq!(upload(&mut world, "eeeeeeeee", 3), Ok(Reply::Received { bytes: 3 }));
         assert_eq!(component_counts(&world), (UNUSED_COMPONENTS, 0));
-        assert!(!world.state.uploads.contains_key(&Digest::of(b"aaaaaaaaa")), "the oldest upload is dropped");
+        assert!(!world.state.policies.uploads.contains_key(&Digest::of(b"aaaaaaaaa")), "the oldest upload is dropped");
 
         // Complete components that are never staged share the same limit.
         for text in ["fff", "ggg", "hhh", "iii", "jjj"] {
@@ -421,7 +400,9 @@ mod tests {
         world.settle(&SimulatedRound::default());
         assert_eq!(component_counts(&world), (0, 1), "the candidate was dropped");
         world.stage("flat", true);
-        assert!(world.state.policies.contains_key(&policy("flat")) && world.state.meta.unused_components.is_empty());
+        assert!(
+            world.state.policies.contains_key(&policy("flat")) && world.state.policies.unused_components.is_empty()
+        );
     }
 
     #[test]
@@ -440,10 +421,10 @@ mod tests {
         activate(&mut world, "all:2");
         activate(&mut world, "all:3");
 
-        let last_round = world.state.meta.settled.plus(CANDIDATE_ROUNDS);
+        let last_round = world.state.rounds.settled.plus(CANDIDATE_ROUNDS);
         while world.state.policies.contains_key(&policy("all:1")) {
             world.settle(&SimulatedRound::default());
         }
-        assert_eq!(world.state.meta.settled, last_round.next());
+        assert_eq!(world.state.rounds.settled, last_round.next());
     }
 }

@@ -3,7 +3,7 @@
 use super::limits::raised_limits;
 use super::{IncomingMemory, Switch};
 use crate::model::policies::{MemorySchema, ScheduledActivation, Slot, SlotRow};
-use crate::{ChangeLogEntry, ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, State};
+use crate::{ChangeLogEntry, ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, State};
 
 impl State {
     /// Cancels a change that is due, but no longer allowed. The approvers may have changed since it was scheduled, or
@@ -19,45 +19,41 @@ impl State {
         };
 
         let becomes_neutral = due.is_rollback && !self.has(Feature::SafeDefaults);
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         row.scheduled = becomes_neutral.then_some(ScheduledActivation { policy: None, ..due });
         if due.is_rollback && !becomes_neutral {
             row.note_cancelled_rollback();
         }
         let instead = row.target();
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
 
         effects.add_change(ChangeLogEntry { reason, ..self.cancellation(slot, due, instead) });
-        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, effects);
-        self.reopen_file_edit(slot, due.policy);
+        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() });
+        self.settings.reopen_file_edit(slot, due.policy);
     }
 
     /// Activates the scheduled policy if it is due. `next`: the round after the last settled one.
     pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
         let Some(scheduled) = self.slot(slot).row.scheduled.filter(|s| s.round <= next) else { return };
-        let before = self.slot(slot).clone();
-        let is_another_policy = before.row.active != scheduled.policy;
+        let before = self.slot(slot).row.clone();
+        let is_another_policy = before.active != scheduled.policy;
 
         if !self.has(Feature::MemoryBySchema) {
-            self.legacy_move_memory(slot, scheduled, effects);
+            self.legacy_move_memory(slot, scheduled);
         } else if is_another_policy && !self.has(Feature::SharedMemory) {
-            self.move_memory_with_one_saved(slot, scheduled.policy, effects);
+            self.move_memory_with_one_saved(slot, scheduled.policy);
         } else if is_another_policy && Slot::OF_ROUNDS.contains(&slot) {
-            self.hand_over_memory(slot, self.schema_of(scheduled.policy), before.row.switch_of(scheduled), effects);
+            self.hand_over_memory(slot, self.schema_of(scheduled.policy), before.switch_of(scheduled));
         }
         if is_another_policy {
-            self.forget_decisions(slot, effects);
+            self.forget_decisions(slot);
         }
         if slot == Slot::Ban {
-            self.end_hold(effects);
+            self.end_hold();
         }
         self.switch_row(slot, scheduled);
 
-        let state = self.slot_mut(slot);
-        state.drop_empty_memories();
-        state.write_changed_blocks(slot, &before, effects);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(state.row.clone())));
-        self.note_unused(slot, &before.row, effects);
+        self.policies.slot_mut(slot).drop_empty_memories();
+        self.note_unused(slot, &before);
 
         let kind = if scheduled.policy.is_some() { PolicyEventKind::Active } else { PolicyEventKind::Neutral };
         effects.events.push(ClusterEvent::Policy {
@@ -75,36 +71,35 @@ impl State {
         slot: Slot,
         incoming: Option<MemorySchema>,
         switch: Switch,
-        effects: &mut Effects,
     ) -> IncomingMemory {
         let handover = self.memories(slot).plan(incoming, switch);
-        self.move_memory(slot, &handover, effects);
+        self.move_memory(slot, &handover);
         handover.source()
     }
 
     /// Drops what the replaced policy has asked for: its fuel, and its deferred bans or the number of members that its pay
     /// was for.
-    fn forget_decisions(&mut self, slot: Slot, effects: &mut Effects) {
-        if let Some(high_fuel) = self.meta.policy_usage.as_mut().and_then(|usage| usage.high_fuel_mut(slot)) {
+    fn forget_decisions(&mut self, slot: Slot) {
+        if slot == Slot::Ban {
+            self.members.drop_pending_bans();
+        }
+        if self.policies.usage.is_none() {
+            return;
+        }
+
+        let usage = self.policies.usage_mut();
+        if let Some(high_fuel) = usage.high_fuel_mut(slot) {
             *high_fuel = None;
         }
-        if slot == Slot::Ban {
-            for member in self.members.values_mut().filter(|member| member.hot.pending_ban.is_some()) {
-                member.hot.pending_ban = None;
-                effects.store_hot(member.profile.number);
-            }
-        }
-        if slot == Slot::Reward
-            && let Some(usage) = &mut self.meta.policy_usage
-        {
+        if slot == Slot::Reward {
             usage.most_members = None;
         }
     }
 
     /// Names the new policy in the slot's row, and starts its count of faults at 0.
     fn switch_row(&mut self, slot: Slot, scheduled: ScheduledActivation) {
-        let raised = if self.has(Feature::LoweredLimits) { raised_limits(None, &self.meta.settings) } else { None };
-        let row = &mut self.slot_mut(slot).row;
+        let raised = if self.has(Feature::LoweredLimits) { raised_limits(None, &self.settings.active) } else { None };
+        let row = self.policies.row_mut(slot);
 
         // A policy that has failed must not return through the next rollback.
         if scheduled.is_rollback {
@@ -132,12 +127,9 @@ impl State {
         row.raised_limits = raised;
     }
 
-    /// Ends the hold of the ban slot. The caller stores the slot's row.
-    pub(crate) fn end_hold(&mut self, effects: &mut Effects) {
-        self.slot_mut(Slot::Ban).row.has_held_moves = false;
-        for member in self.members.values_mut().filter(|member| member.hot.is_held) {
-            member.hot.is_held = false;
-            effects.store_hot(member.profile.number);
-        }
+    /// Ends the hold of the ban slot.
+    pub(crate) fn end_hold(&mut self) {
+        self.policies.set_hold(false);
+        self.members.end_holds();
     }
 }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use crate::base::limits::OPEN_BATCHES;
 use crate::model::policies::Slot;
 use crate::model::records::{Batch, RenewAttempt, Validator};
-use crate::{ChangeSubject, ClusterEvent, Decision, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
+use crate::{ChangeSubject, ClusterEvent, Decision, Digest, Effects, Feature, Rejection, Reply, State};
 
 /// The attempts in which a validator may have signed a root that its disk does not have. The default is none.
 ///
@@ -85,11 +85,11 @@ impl Batch {
 impl State {
     /// The batches that the leader sends to the validators: the oldest unsealed ones.
     pub fn open_batches(&self) -> impl Iterator<Item = &Batch> {
-        self.pending_batches().take(usize::try_from(self.meta.settings.handed_out).unwrap_or(1))
+        self.pending_batches().take(usize::try_from(self.settings.active.handed_out).unwrap_or(1))
     }
 
     pub(super) fn pending_batches(&self) -> impl Iterator<Item = &Batch> {
-        self.record_index.pending.iter().filter_map(|number| self.batches.get(number)).map(|batch| &**batch)
+        self.records.index.pending.iter().filter_map(|number| self.records.batches.get(number)).map(|batch| &**batch)
     }
 
     /// The lost attempts for a validator's welcome. See [`LostAttempts::need_current_state`].
@@ -97,7 +97,7 @@ impl State {
         match reported {
             Some(known) if known.is_complete() => known.clone(),
             Some(known) => self.attempts_up_to(known.last_batch),
-            None if validator.has_connected => self.attempts_up_to(self.meta.records.batch),
+            None if validator.has_connected => self.attempts_up_to(self.records.counters.batch),
             None => LostAttempts::default(),
         }
     }
@@ -120,7 +120,7 @@ impl State {
         let mut disputed = batch.disputed.clone();
         for index in renewal.disputed.iter().flatten() {
             if *index >= batch.count {
-                return Err(Rejection::Malformed { what: "the disputed records: the batch has fewer".into() });
+                return Err(Rejection::malformed("the disputed records: the batch has fewer"));
             }
             disputed.get_or_insert_default().insert(*index);
         }
@@ -151,7 +151,7 @@ impl State {
     pub(crate) fn retry_batches(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.check_record_numbers()?;
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
-        let pending = self.record_index.pending.clone();
+        let pending = self.records.index.pending.clone();
         let count = pending.len() as u64;
         for number in pending {
             self.start_attempt(number, policy, None, effects);
@@ -164,20 +164,14 @@ impl State {
     }
 
     fn unsealed_batch(&self, number: u64) -> Result<&Arc<Batch>, Rejection> {
-        self.batches.get(&number).filter(|batch| batch.sealed.is_none()).ok_or(Rejection::UnknownBatch)
+        self.records.batches.get(&number).filter(|batch| batch.sealed.is_none()).ok_or(Rejection::UnknownBatch)
     }
 
     fn start_attempt(&mut self, number: u64, policy: Digest, disputed: Option<BTreeSet<u32>>, effects: &mut Effects) {
-        let Some(row) = self.batches.get_mut(&number) else { return };
-        let batch = Arc::make_mut(row);
-        batch.policy = policy;
-        batch.disputed = disputed;
-        batch.attempt = batch.attempt.saturating_add(1);
-
-        effects.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
-        effects.events.push(ClusterEvent::Ordered(Arc::clone(row)));
+        let Some(batch) = self.records.start_attempt(number, policy, disputed) else { return };
+        effects.events.push(ClusterEvent::Ordered(batch));
         if self.has(Feature::AuthorFacts) {
-            self.complete_author_facts(number, effects);
+            self.complete_author_facts(number);
         }
     }
 }

@@ -8,15 +8,14 @@
 //! other records it is evaluated.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::model::records::{AuthorFacts, Batch, BatchContents, Usage};
-use crate::{Effects, NodeId, RowWrite, Standing, State};
+use crate::{NodeId, Standing, State};
 
 impl State {
     /// Counts the records of a batch, and returns the facts for each.
-    pub(super) fn count_authors(&mut self, contents: &BatchContents, effects: &mut Effects) -> Vec<AuthorFacts> {
-        self.drop_old_usage(effects);
+    pub(super) fn count_authors(&mut self, contents: &BatchContents) -> Vec<AuthorFacts> {
+        self.drop_old_usage();
 
         let mut authors = BTreeMap::new();
         let mut all = Vec::with_capacity(contents.records.len());
@@ -25,27 +24,25 @@ impl State {
                 let role = self.role_of(&record.author);
                 (role, self.counter_of(record.author, role.is_stranger()))
             });
-            let today = self.usage.add(counter, Usage::of_body(record.body()));
+            let today = self.records.add_usage(counter, Usage::of_body(record.body()));
             all.push(AuthorFacts { today, ..role });
         }
 
-        effects.writes.extend(authors.into_values().map(|(_, counter)| self.usage.row(counter)));
         all
     }
 
     /// Adds the facts to an open batch that was ordered below feature level 8. Its records count for the present day.
-    pub(crate) fn complete_author_facts(&mut self, batch: u64, effects: &mut Effects) {
-        let Some(old) = self.contents.get(&batch).filter(|contents| contents.authors.is_none()).cloned() else {
+    pub(crate) fn complete_author_facts(&mut self, batch: u64) {
+        let Some(old) = self.records.contents.get(&batch).filter(|contents| contents.authors.is_none()).cloned() else {
             return;
         };
-        let contents = Arc::new(BatchContents { authors: Some(self.count_authors(&old, effects)), ..(*old).clone() });
-        effects.writes.push(RowWrite::Contents(batch, Some(contents.clone())));
-        self.contents.insert(batch, contents);
+        let authors = Some(self.count_authors(&old));
+        self.records.replace_contents(batch, BatchContents { authors, ..(*old).clone() });
     }
 
     /// The contents of an open batch as validators get them: with the facts only if its policy reads them.
     pub fn contents_to_evaluate(&self, batch: &Batch) -> Option<BatchContents> {
-        let BatchContents { records, forwards, authors } = &**self.contents.get(&batch.number)?;
+        let BatchContents { records, forwards, authors } = &**self.records.contents.get(&batch.number)?;
         let is_read = self.policies.get(&batch.policy).is_some_and(|row| row.description.reads_authors);
         let authors = authors.as_ref().filter(|_| is_read).cloned();
         Some(BatchContents { records: records.clone(), forwards: forwards.clone(), authors })

@@ -81,7 +81,7 @@ pub struct Collectors {
 impl Collectors {
     /// The steps to take now. Call this whenever a batch is ordered or sealed, and several times per `turn_ms`.
     pub fn tick(&mut self, now_us: u64, state: &State, attached: &Attached<'_>) -> Vec<CollectorStep> {
-        let settings = &state.meta.settings;
+        let settings = &state.settings.active;
         let window: BTreeSet<u64> = state.open_batches().map(|batch| batch.number).collect();
         let turn_us = settings.turn_ms.saturating_mul(1_000);
         let silence_us = turn_us.saturating_mul(SILENT_TIMEOUTS);
@@ -102,7 +102,7 @@ impl Collectors {
         for batch in state.open_batches() {
             let number = batch.number;
             let attempt = batch.attempt;
-            let set_version = state.validators.version;
+            let set_version = state.records.validators.version;
             let fresh = CollectorState {
                 attempt,
                 set_version,
@@ -131,7 +131,7 @@ impl Collectors {
                 progress.timeouts += 1;
             }
 
-            let n = state.validators.set.len() as u64;
+            let n = state.records.validators.set.len() as u64;
             if n > 0 && progress.timeouts / n >= settings.stuck_turns && !progress.stuck {
                 progress.stuck = true;
                 steps.push(CollectorStep::Stuck { batch: number, turns: progress.timeouts / n });
@@ -163,11 +163,13 @@ impl Collectors {
 
     /// Notes the codes for which a collector got no quorum. Ignores those that do not fit an open attempt.
     pub fn report_codes(&mut self, state: &State, validator: NodeId, batch: u64, attempt: u32, mut codes: Vec<u16>) {
-        if state.validators.get(&validator).is_none() {
+        if state.records.validators.get(&validator).is_none() {
             return;
         }
         let Some(progress) = self.open.get_mut(&batch).filter(|progress| progress.attempt == attempt) else { return };
-        let Some(batch) = state.batches.get(&batch).filter(|batch| batch.count as usize == codes.len()) else { return };
+        let Some(batch) = state.records.batches.get(&batch).filter(|batch| batch.count as usize == codes.len()) else {
+            return;
+        };
 
         // No record can be disputed twice, which limits the number of attempts.
         batch.refuse_disputed(&mut codes);
@@ -197,7 +199,7 @@ fn select_collector(
     timeouts: u64,
     is_available: impl Fn(&NodeId) -> bool,
 ) -> Option<NodeId> {
-    let set = &state.validators.set;
+    let set = &state.records.validators.set;
     let first = batch.wrapping_add(timeouts).checked_rem(set.len() as u64)? as usize;
     let rotation = set.iter().cycle().skip(first).take(set.len());
     rotation.map(|validator| validator.node).find(|node| is_available(node))

@@ -131,12 +131,12 @@ impl Copies {
     /// `now_ms` is the cluster's time.
     pub fn count(state: &State, reports: &BTreeMap<NodeId, StorageReport>, now_ms: u64) -> Self {
         // A validator that is added after a restore may bring the records of earlier incarnations.
-        let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
-        let holdings = state.validators.set.iter().filter_map(|row| Some(&reports.get(&row.node)?.holdings));
-        let withdrawn = WithdrawnClaims::of(holdings, state.validators.set.len(), &state.withdrawn_tenures());
+        let has_past = state.records.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
+        let holdings = state.records.validators.set.iter().filter_map(|row| Some(&reports.get(&row.node)?.holdings));
+        let withdrawn = WithdrawnClaims::of(holdings, state.records.validators.set.len(), &state.withdrawn_tenures());
 
         let mut validators = BTreeMap::new();
-        for row in &state.validators.set {
+        for row in &state.records.validators.set {
             let is_unknown = row.has_connected || has_past;
             let copy = match reports.get(&row.node) {
                 Some(report) => ValidatorCopy::of(state, row.node, report, &withdrawn, now_ms),
@@ -147,7 +147,7 @@ impl Copies {
 
         // After a restore, the validators can have records that the state does not know.
         let stored = validators.values().flat_map(|copy| copy.stored.ranges());
-        let earlier: RecordSet = stored.filter(|(genesis, _)| *genesis != state.meta.cluster.genesis).collect();
+        let earlier: RecordSet = stored.filter(|(genesis, _)| *genesis != state.group.cluster.genesis).collect();
         let mut copies = Self {
             sealed: state.sealed_records().union(&earlier),
             given_up: state.given_up_records(),
@@ -248,14 +248,14 @@ impl Copies {
 
 impl ValidatorCopy {
     fn of(state: &State, node: NodeId, report: &StorageReport, withdrawn: &WithdrawnClaims, now_ms: u64) -> Self {
-        let genesis = state.meta.cluster.genesis;
+        let genesis = state.group.cluster.genesis;
         let is_connected = report.is_connected;
         let mut holdings = report.holdings.clone();
 
         let mut in_flight = RecordSet::default();
         let covered = holdings.as_of.max(report.connected_at);
-        let recent = state.record_index.seals.iter().rev().take_while(|(at, _)| **at > covered).take(RECENT_SEALS);
-        for batch in recent.filter_map(|(_, number)| state.batches.get(number)) {
+        let recent = state.records.index.seals.iter().rev().take_while(|(at, _)| **at > covered).take(RECENT_SEALS);
+        for batch in recent.filter_map(|(_, number)| state.records.batches.get(number)) {
             // A validator stores a batch before it signs.
             if batch.sealed.iter().flat_map(|seal| &seal.signatures).any(|(signer, _)| *signer == node) {
                 holdings.stored.insert(genesis, batch.sequences());

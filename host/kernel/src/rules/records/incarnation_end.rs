@@ -7,7 +7,7 @@
 use crate::base::format::format_utc;
 use crate::base::limits::TENURE_KEYS;
 use crate::model::records::{EarlierSets, IncarnationEnd, SetId, Tenure};
-use crate::{ChangeSubject, Decision, Effects, Rejection, Reply, State};
+use crate::{ChangeSubject, Cure, Decision, Effects, Rejection, Reply, State};
 
 /// The last moment of the year 9999, ms since 1970. Every verifier can read and print this number.
 const LATEST_END_MS: u64 = 253_402_300_799_999;
@@ -47,10 +47,11 @@ impl State {
         }
         if lifts_tenure {
             // The set can split the entry that it has shared with its neighbours into three.
-            self.validators.check_keys(2 * TENURE_KEYS)?;
+            self.records.validators.check_keys(2 * TENURE_KEYS)?;
         }
 
-        let earlier = self.validators.earlier_of_mut(set.genesis).expect("the check has found the incarnation");
+        let earlier =
+            self.records.validators_mut().earlier_of_mut(set.genesis).expect("the check has found the incarnation");
         if lifts_tenure {
             earlier.reopen(set.version);
             decision.log_change(ChangeSubject::SetReopened(set), String::new(), String::new(), effects);
@@ -72,12 +73,12 @@ impl State {
     }
 
     fn check_reopening(&self, set: SetId, until_ms: Option<u64>) -> Result<&EarlierSets, Rejection> {
-        let refuse = |why: &str| Err(Rejection::Malformed { what: format!("the set {set}: {why}") });
-        if set.genesis == self.meta.cluster.genesis {
+        let refuse = |why: &str| Err(Rejection::malformed(format!("the set {set}: {why}")));
+        if set.genesis == self.group.cluster.genesis {
             return refuse("it belongs to the current incarnation; only a set from before a restore can be reopened");
         }
 
-        let earlier = self.validators.earlier_of(set.genesis);
+        let earlier = self.records.validators.earlier_of(set.genesis);
         let Some((earlier, keys)) = earlier.and_then(|earlier| Some((earlier, earlier.keys_of(set.version)?))) else {
             return refuse("the cluster knows no such set");
         };
@@ -85,9 +86,7 @@ impl State {
             return refuse("it is withdrawn; first undo that");
         }
         if keys.is_empty() {
-            return refuse(
-                "the cluster lacks its keys; first run `pingward record import --keys FILE` with keys that list them",
-            );
+            return Err(Cure::ImportKeys.of(format!("the set {set}: the cluster lacks its keys")));
         }
 
         match until_ms {
@@ -100,7 +99,7 @@ impl State {
     /// Drops the tenures of sets whose end may never have been committed. A super's directory can bring them later.
     pub(crate) fn leave_sets_open(&mut self, sets: &[SetId], effects: &mut Effects) {
         for set in sets {
-            let earlier = self.validators.earlier_of_mut(set.genesis);
+            let earlier = self.records.validators_mut().earlier_of_mut(set.genesis);
             if let Some(limits) = earlier.and_then(|earlier| earlier.limits.as_mut()) {
                 limits.tenures.remove(&set.version);
             }

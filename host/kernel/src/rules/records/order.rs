@@ -5,15 +5,12 @@ use std::sync::Arc;
 
 use super::authors::Authors;
 use super::fee::RecordFee;
-use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
+use crate::base::limits::SIGNED_EXPIRY_MS;
 use crate::model::points::Account;
 use crate::model::policies::Slot;
-use crate::model::records::{
-    Batch, BatchContents, BatchEntry, Counters, Order, OrderResult, Record, RecordIndex, SubmittedRecord, Validators,
-};
+use crate::model::records::{Batch, BatchContents, BatchEntry, Order, OrderResult, Record, SubmittedRecord};
 use crate::{
-    ClusterEvent, ClusterId, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
-    RowWrite, State,
+    ClusterEvent, ClusterId, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, State,
 };
 
 impl BatchContents {
@@ -42,15 +39,15 @@ impl State {
     pub(crate) fn order(&mut self, order: &Order, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.check_record_numbers()?;
         let now_ms = self.advance_time(order.now_ms);
-        self.drop_batches(now_ms, effects);
+        self.drop_batches(now_ms);
 
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         if order.records.is_empty() || order.records.len() as u64 > settings.batch_records {
             return Err(Rejection::OutOfBounds { what: "records".into(), min: 1, max: settings.batch_records });
         }
 
-        let number = self.meta.records.batch + 1;
-        let first_sequence = self.meta.records.sequence + 1;
+        let number = self.records.counters.batch + 1;
+        let first_sequence = self.records.counters.sequence + 1;
         let mut entries: Vec<BatchEntry> = Vec::new();
         let mut accepted = BTreeMap::new();
         let mut contents = BatchContents::default();
@@ -97,15 +94,15 @@ impl State {
 
         // Records count under every policy, so that the counts are right when a quota is activated or backtested.
         if self.has(Feature::AuthorFacts) {
-            contents.authors = Some(self.count_authors(&contents, effects));
+            contents.authors = Some(self.count_authors(&contents));
         }
 
         let batch = Batch {
             number,
             log_index: effects.index,
             ordered_ms: now_ms,
-            round: self.meta.settled,
-            set_size: self.validators.set.len() as u32,
+            round: self.rounds.settled,
+            set_size: self.records.validators.set.len() as u32,
             policy,
             attempt: 0,
             first_sequence,
@@ -117,17 +114,9 @@ impl State {
             disputed: None,
         };
 
-        self.meta.records.batch = number;
-        self.meta.records.sequence += u64::from(batch.count);
-        self.record_index.add(&batch);
-
         let batch = Arc::new(batch);
-        let contents = Arc::new(contents);
-        effects.writes.push(RowWrite::Batch(number, Some(batch.clone())));
-        effects.writes.push(RowWrite::Contents(number, Some(contents.clone())));
-        effects.events.push(ClusterEvent::Ordered(batch.clone()));
-        self.batches.insert(number, batch);
-        self.contents.insert(number, contents);
+        effects.events.push(ClusterEvent::Ordered(Arc::clone(&batch)));
+        self.records.add_batch(batch, contents);
         Ok(Reply::Ordered(results))
     }
 
@@ -151,11 +140,12 @@ impl State {
         self.check_records_open()?;
         self.check_reserve(&submitted.record.author)?;
 
-        let cost = RecordFee::of(&self.meta.tariff).for_body(submitted.record.body().len());
+        let cost = RecordFee::of(&self.policies.tariff).for_body(submitted.record.body().len());
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
             && self.has(Feature::AuthorSignatures)
-            && !(submitted.record.has_header(&self.meta.cluster, submitted.expires_ms) && authors.has_signed(submitted))
+            && !(submitted.record.has_header(&self.group.cluster, submitted.expires_ms)
+                && authors.has_signed(submitted))
         {
             return Err(self.note_forgery("record", via, effects));
         }
@@ -166,9 +156,7 @@ impl State {
 
     fn check_record(&self, submitted: &SubmittedRecord, now_ms: u64) -> Result<(), Rejection> {
         if !submitted.record.is_well_formed() {
-            return Err(Rejection::Malformed {
-                what: "the record: a line of JSON, a newline and at most 64 KiB".into(),
-            });
+            return Err(Rejection::malformed("the record: a line of JSON, a newline and at most 64 KiB"));
         }
 
         if submitted.expires_ms <= now_ms {
@@ -189,7 +177,7 @@ impl State {
         if self.slot(Slot::Signing).row.active.is_none() {
             return Err(Rejection::NoPolicy);
         }
-        if self.validators.set.is_empty() {
+        if self.records.validators.set.is_empty() {
             return Err(Rejection::NoValidators);
         }
         self.reached_limit(|limit| limit).map_or(Ok(()), |what| Err(Rejection::RecordsFull { what }))
@@ -210,8 +198,8 @@ impl State {
 
     /// Describes the first limit whose `share` is used up.
     fn reached_limit(&self, share: fn(u64) -> u64) -> Option<String> {
-        let settings = &self.meta.settings;
-        let index = &self.record_index;
+        let settings = &self.settings.active;
+        let index = &self.records.index;
         let limits = [
             (index.pending.len() as u64, settings.pending_batches, "batches wait for signatures"),
             (index.pending_bytes, settings.pending_bytes, "bytes of records wait for signatures"),
@@ -228,86 +216,29 @@ impl State {
         }
 
         let balance = self.wallet_balance(&author);
-        let Some(wallet) = self.wallets.get_mut(&author).filter(|_| balance >= fee) else {
+        if balance < fee {
             return Err(Rejection::Insufficient { needed: fee, balance });
-        };
+        }
 
-        wallet.take(fee, now_ms);
-        let wallet = wallet.clone();
-        self.meta.treasury = self.meta.treasury.plus(fee);
-        effects.writes.push(RowWrite::Wallet(author, Some(wallet)));
+        self.ledger.charge(author, fee, now_ms);
 
-        let policy = self.meta.tariff_policy;
+        let policy = self.policies.tariff_policy;
         let line = self.ledger_line(LineKind::RecordFee, Account::Wallet(author), Account::Treasury, fee, now_ms);
         effects.add_line(LedgerLine { policy, ..line });
         Ok(())
     }
 
     /// Drops the expired digests of sealed batches, and batches that are no longer needed.
-    fn drop_batches(&mut self, now_ms: u64, effects: &mut Effects) {
-        self.drop_expired_digests(now_ms, effects);
-        self.drop_old_certificates(effects);
-    }
-
-    fn drop_expired_digests(&mut self, now_ms: u64, effects: &mut Effects) {
+    fn drop_batches(&mut self, now_ms: u64) {
         // A digest prevents a replay if a jump of the time is taken back. It must not crowd out new records for that.
-        let has_capacity = (self.record_index.digests.len() as u64) < self.meta.settings.digests / 2;
-        let now_ms = if has_capacity { self.meta.confirmed_ms() } else { now_ms };
-
-        for _ in 0..BATCHES_DROPPED {
-            let Some((expires_ms, number)) = self.record_index.expiring.first().copied() else { break };
-            if expires_ms > now_ms {
-                break;
-            }
-
-            self.record_index.expiring.remove(&(expires_ms, number));
-            let Some(batch) = self.batches.get_mut(&number) else { continue };
-            let batch = Arc::make_mut(batch);
-            for entry in core::mem::take(&mut batch.records) {
-                self.record_index.digests.remove(&entry.digest);
-            }
-            self.record_index.expired.insert(number);
-            effects.writes.push(RowWrite::Batch(number, Some(Arc::new(batch.clone()))));
-        }
-    }
-
-    fn drop_old_certificates(&mut self, effects: &mut Effects) {
-        for _ in 0..BATCHES_DROPPED {
-            let Some(number) = self.record_index.expired.first().copied() else { break };
-            if self.meta.records.batch.saturating_sub(number) < self.meta.settings.certificates {
-                break;
-            }
-
-            self.record_index.expired.remove(&number);
-            if let Some(sealed) = self.batches.remove(&number).and_then(|batch| batch.sealed.clone()) {
-                self.record_index.seals.remove(&sealed.log_index);
-            }
-            effects.writes.push(RowWrite::Batch(number, None));
-        }
-    }
-
-    /// Drops all records and validators, for a cluster that starts with a new genesis.
-    pub(crate) fn forget_records(&mut self, effects: &mut Effects) {
-        for (number, _) in core::mem::take(&mut self.batches) {
-            effects.writes.push(RowWrite::Batch(number, None));
-        }
-        for (number, _) in core::mem::take(&mut self.contents) {
-            effects.writes.push(RowWrite::Contents(number, None));
-        }
-
-        self.record_index = RecordIndex::default();
-        self.meta.records = Counters::default();
-        self.meta.tenure = None;
-        self.meta.keys_changed_at = None;
-        if self.validators != Validators::default() {
-            self.validators = Validators::default();
-            effects.writes.push(RowWrite::Validators(Box::default()));
-        }
+        let has_capacity = (self.records.index.digests.len() as u64) < self.settings.active.digests / 2;
+        self.records.drop_expired_digests(if has_capacity { self.clock.confirmed_ms() } else { now_ms });
+        self.records.drop_old_certificates(self.settings.active.certificates);
     }
 
     /// The batch of a record whose digest is stored, and the record's index there.
     pub fn batch_of(&self, digest: &Digest) -> Option<(&Arc<Batch>, u32)> {
-        let (batch, at) = self.record_index.digests.get(digest)?;
-        Some((self.batches.get(batch)?, *at))
+        let (batch, at) = self.records.index.digests.get(digest)?;
+        Some((self.records.batches.get(batch)?, *at))
     }
 }

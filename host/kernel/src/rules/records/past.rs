@@ -13,8 +13,7 @@ use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
 use crate::model::records::past::count_keys;
 use crate::model::records::{EarlierSets, PastRecords, RecordFacts, RecordSet, SetLimits, Validators};
 use crate::{
-    ChangeSubject, ClusterEvent, Decision, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, RowWrite,
-    State,
+    ChangeSubject, ClusterEvent, Decision, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, State,
 };
 
 impl EarlierSets {
@@ -146,26 +145,32 @@ impl Validators {
 impl State {
     /// All records that this incarnation and the earlier ones are known to have sealed.
     pub fn sealed_records(&self) -> RecordSet {
-        let genesis = self.meta.cluster.genesis;
-        let mut sealed = RecordSet::of(genesis, 1..=self.meta.records.sequence);
+        let genesis = self.group.cluster.genesis;
+        let mut sealed = RecordSet::of(genesis, 1..=self.records.counters.sequence);
         self.pending_batches().for_each(|batch| sealed.remove(genesis, batch.sequences()));
-        self.validators.past.iter().fold(sealed, |sealed, past| sealed.union(&past.sealed))
+        self.records.validators.past.iter().fold(sealed, |sealed, past| sealed.union(&past.sealed))
     }
 
     /// See [`PastRecords::given_up`].
     pub fn given_up_records(&self) -> RecordSet {
-        self.validators.past.as_ref().map(|past| past.given_up.clone()).unwrap_or_default()
+        self.records.validators.past.as_ref().map(|past| past.given_up.clone()).unwrap_or_default()
     }
 
     /// What a cluster that is restored from this state must remember.
     pub(crate) fn record_facts(&self) -> RecordFacts {
-        let mut sets = self.validators.earlier.clone().unwrap_or_default();
-        let limits =
-            if self.has(Feature::Tenures) { self.validators.limits.clone() } else { Some(self.unknown_limits()) };
-        sets.push(EarlierSets { limits, ..EarlierSets::new(self.meta.cluster.genesis, self.validators.sets.clone()) });
+        let mut sets = self.records.validators.earlier.clone().unwrap_or_default();
+        let limits = if self.has(Feature::Tenures) {
+            self.records.validators.limits.clone()
+        } else {
+            Some(self.unknown_limits())
+        };
+        sets.push(EarlierSets {
+            limits,
+            ..EarlierSets::new(self.group.cluster.genesis, self.records.validators.sets.clone())
+        });
 
-        let mut past = self.validators.past.clone().unwrap_or_default();
-        past.supers.extend(self.meta.seats.iter().map(|row| row.holder.node));
+        let mut past = self.records.validators.past.clone().unwrap_or_default();
+        past.supers.extend(self.group.seats.iter().map(|row| row.holder.node));
         past.sealed = self.sealed_records();
         RecordFacts { sets, past }
     }
@@ -173,17 +178,18 @@ impl State {
     /// Whether a directory with this signer proves the sets of an earlier incarnation. A validator's word would not
     /// do: with an invented set, it could forge records.
     pub fn vouches_for_sets(&self, signer: NodeId) -> bool {
-        self.meta.has_seat(signer) || self.validators.past.as_ref().is_some_and(|past| past.supers.contains(&signer))
+        self.group.has_seat(signer)
+            || self.records.validators.past.as_ref().is_some_and(|past| past.supers.contains(&signer))
     }
 
     /// The part of the facts that this state lacks; `None` if it has them all. Facts about the sets and seals of the
     /// current incarnation are left out, because its log has those.
     pub fn new_record_facts(&self, facts: RecordFacts) -> Option<RecordFacts> {
-        let mut facts = facts.for_level(self.meta.level);
-        let current = self.meta.cluster.genesis;
-        let validators = &self.validators;
+        let mut facts = facts.for_level(self.settings.level);
+        let current = self.group.cluster.genesis;
+        let validators = &self.records.validators;
         for new in &mut facts.sets {
-            validators.retain_new(new, self.meta.level);
+            validators.retain_new(new, self.settings.level);
         }
         facts.sets.retain(|new| new.genesis != current && !new.is_empty());
 
@@ -214,11 +220,11 @@ impl State {
 
         let keys = facts.count_keys();
         if keys > 0 {
-            self.validators.check_keys(keys)?;
+            self.records.validators.check_keys(keys)?;
         }
 
         let ranges = |past: &PastRecords| past.sealed.ranges().len() + past.given_up.ranges().len();
-        if self.validators.past.as_ref().map_or(0, ranges) + ranges(&facts.past) > RECORD_RANGES {
+        if self.records.validators.past.as_ref().map_or(0, ranges) + ranges(&facts.past) > RECORD_RANGES {
             return Err(Rejection::Full { what: format!("the list of past records: at most {RECORD_RANGES} ranges") });
         }
 
@@ -226,13 +232,11 @@ impl State {
         let only_gives_up = facts.past.supers.is_empty() && facts.past.sealed.is_empty();
         let changes_sets = !facts.sets.is_empty();
         facts.sets.iter().for_each(|new| self.log_learned_decisions(new, admin, effects));
-        self.validators.add_facts(facts, self.meta.level);
+        self.records.validators_mut().add_facts(facts, self.settings.level);
         if changes_sets {
             self.publish_keys(effects);
-        } else if only_gives_up {
-            effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
-        } else {
-            self.store_validators(effects);
+        } else if !only_gives_up {
+            self.announce_validators(effects);
         }
         Ok(Reply::Done)
     }
@@ -250,7 +254,7 @@ impl State {
         self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, effects)?;
 
         if count > 0 {
-            effects.events.push(ClusterEvent::Validators { version: self.validators.version });
+            effects.events.push(ClusterEvent::Validators { version: self.records.validators.version });
             decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), effects);
         }
         Ok(Reply::Changed { count })

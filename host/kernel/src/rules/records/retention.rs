@@ -35,7 +35,7 @@ pub struct Edge {
 }
 
 impl Limits {
-    /// `None` means no limit. `confirmed_ms` is the cluster's [confirmed time](crate::Meta::confirmed_ms), if known.
+    /// `None` means no limit. `confirmed_ms` is the cluster's [confirmed time](crate::model::time::ClusterTime::confirmed_ms), if known.
     pub fn new(bytes: Option<u64>, days: Option<u64>, confirmed_ms: Option<u64>) -> Self {
         let older_than_ms =
             days.zip(confirmed_ms).map(|(days, now_ms)| now_ms.saturating_sub(days.saturating_mul(DAY_MS)));
@@ -83,7 +83,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.require(Feature::ReturnedRecords)?;
-        let Some(past) = &mut self.validators.past else { return Ok(Reply::Done) };
+        let Some(past) = &mut self.records.validators_mut().past else { return Ok(Reply::Done) };
 
         // Taking records out of a range can split it.
         let given_up = past.given_up.clone().without(returned);
@@ -92,7 +92,7 @@ impl State {
         }
 
         past.given_up = given_up;
-        self.store_validators(effects);
+        self.announce_validators(effects);
         Ok(Reply::Done)
     }
 }

@@ -15,13 +15,11 @@
 //!
 //! The seal also removes the records' bodies from the supers' state. Each signer has stored them before it signed.
 
-use std::sync::Arc;
-
 use crate::model::policies::Slot;
 use crate::model::records::certificate::leaves;
 use crate::model::records::review::{POLICY_FAULT, POLICY_FAULT_REASON, verdicts};
 use crate::model::records::{Attestation, Batch, Certificate, ProofScope, Proofs, Seal, StoredSeal, tree};
-use crate::{ClusterEvent, ClusterId, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
+use crate::{ClusterEvent, ClusterId, Digest, Effects, Feature, Rejection, Reply, State};
 
 impl Batch {
     /// The attestation of the batch's current attempt with this root, for this version of the set.
@@ -63,12 +61,12 @@ impl State {
         let verdicts = verdicts(codes, reasons).filter(|verdicts| verdicts.len() == batch.records.len())?;
         let digests = batch.records.iter().map(|entry| entry.digest);
         let root = tree::root(leaves(batch.first_sequence, digests.zip(&verdicts)));
-        Some(batch.attestation(&self.meta.cluster, self.validators.version, root))
+        Some(batch.attestation(&self.group.cluster, self.records.validators.version, root))
     }
 
     /// Seals a batch that a quorum of the validator set has signed. Repeating it for a sealed batch changes nothing.
     pub(crate) fn seal(&mut self, seal: &Seal, effects: &mut Effects) -> Result<Reply, Rejection> {
-        let batch = self.batches.get(&seal.batch).ok_or(Rejection::UnknownBatch)?;
+        let batch = self.records.batches.get(&seal.batch).ok_or(Rejection::UnknownBatch)?;
         if batch.sealed.is_some() {
             return Ok(Reply::Done);
         }
@@ -76,8 +74,8 @@ impl State {
         if seal.attempt != batch.attempt {
             return Err(Rejection::StaleAttempt { attempt: batch.attempt });
         }
-        if seal.set_version != self.validators.version {
-            return Err(Rejection::StaleSet { version: self.validators.version });
+        if seal.set_version != self.records.validators.version {
+            return Err(Rejection::StaleSet { version: self.records.validators.version });
         }
 
         // Compute the root here, so that the signatures also prove the verdicts.
@@ -93,7 +91,7 @@ impl State {
         let certificate = Certificate { attestation, signatures, times };
         certificate
             .check_ordered_ms(batch.ordered_ms)
-            .and_then(|()| certificate.check(&self.validators.keys(), self.quorum()))
+            .and_then(|()| certificate.check(&self.records.validators.keys(), self.quorum()))
             .map_err(|why| unsigned(&why.to_string()))?;
 
         let number = seal.batch;
@@ -107,7 +105,7 @@ impl State {
         self.extend_tenure(&ProofScope::of_batch(&certificate));
         let sealed = StoredSeal {
             log_index: effects.index,
-            previous: self.meta.records.sealed_at,
+            previous: self.records.counters.sealed_at,
             set_version: seal.set_version,
             root,
             codes: seal.codes.clone(),
@@ -115,24 +113,9 @@ impl State {
             signatures: certificate.signatures,
             times: certificate.times,
         };
-        let refused = sealed.codes.iter().filter(|code| **code != 0).count() as u64;
-
-        let Some(batch) = self.batches.get_mut(&number) else { return Err(Rejection::UnknownBatch) };
-        Arc::make_mut(batch).sealed = Some(Box::new(sealed));
-        let batch = batch.clone();
-        self.contents.remove(&number);
-        self.record_index.seal(&batch);
-
-        let counters = &mut self.meta.records;
-        counters.sealed += 1;
-        counters.sealed_at = effects.index;
-        counters.refused += refused;
-        counters.signed += u64::from(batch.count).saturating_sub(refused);
-
-        effects.writes.push(RowWrite::Batch(number, Some(batch.clone())));
-        effects.writes.push(RowWrite::Contents(number, None));
+        let batch = self.records.seal(number, sealed).ok_or(Rejection::UnknownBatch)?;
         if seal.codes.contains(&POLICY_FAULT) && self.slot(Slot::Signing).row.active == Some(batch.policy) {
-            self.note_failure(Slot::Signing, None, false, effects);
+            self.note_failure(Slot::Signing, None, false);
         }
         effects.events.push(ClusterEvent::Sealed(batch));
         Ok(Reply::Done)

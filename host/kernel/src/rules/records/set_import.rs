@@ -44,7 +44,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let mut sets = sets.to_vec();
         for new in &mut sets {
-            if let Some((limits, known)) = new.limits.as_mut().zip(self.validators.earlier_of(new.genesis)) {
+            if let Some((limits, known)) = new.limits.as_mut().zip(self.records.validators.earlier_of(new.genesis)) {
                 known.sets.iter().for_each(|(version, _)| _ = limits.tenures.remove(version));
             }
         }
@@ -67,7 +67,7 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let conflicts = KeyConflict::between(self.validators.earlier_sets(), sets);
+        let conflicts = KeyConflict::between(self.records.validators.earlier_sets(), sets);
         if conflicts.is_empty() {
             return self.import_sets(sets, decision, effects);
         }
@@ -75,7 +75,7 @@ impl State {
         // A rejection must change nothing, so the space for both steps is checked before the first one.
         let new = self.new_record_facts(RecordFacts { sets: sets.to_vec(), ..RecordFacts::default() });
         let replacements: usize = conflicts.iter().map(|conflict| conflict.saved.len() + 2 * TENURE_KEYS).sum();
-        self.validators.check_keys(replacements + new.map_or(0, |facts| facts.count_keys()))?;
+        self.records.validators.check_keys(replacements + new.map_or(0, |facts| facts.count_keys()))?;
         let reply = self.import_sets(sets, decision, effects)?;
 
         for conflict in conflicts {
@@ -93,7 +93,8 @@ impl State {
         let limits = imported.iter().find(|it| it.genesis == genesis).and_then(|it| it.limits.as_ref());
         let tenure = limits.and_then(|limits| limits.tenures.get(&version));
 
-        let earlier = self.validators.earlier_of_mut(genesis).expect("a conflict is about a known incarnation");
+        let earlier =
+            self.records.validators_mut().earlier_of_mut(genesis).expect("a conflict is about a known incarnation");
         for (_, keys) in earlier.sets.iter_mut().filter(|(known, _)| *known == version) {
             keys.clone_from(&conflict.saved);
         }

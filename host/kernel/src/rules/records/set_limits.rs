@@ -8,32 +8,34 @@ use super::incarnation_end::end_text;
 use crate::model::records::{
     Batch, Certificate, EarlierSets, ProofScope, RecordSet, SetId, SetLimits, Tenure, Withdrawal,
 };
-use crate::{ChangeLogEntry, ChangeSubject, Decision, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, State};
+use crate::{
+    ChangeLogEntry, ChangeSubject, Cure, Decision, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, State,
+};
 
 impl State {
     /// Adds a sealed proof to the tenure of the present set.
     pub(crate) fn extend_tenure(&mut self, proof: &ProofScope<'_>) {
         if self.has(Feature::Tenures) {
-            self.meta.tenure.get_or_insert_default().add(proof);
+            self.records.extend_tenure(proof);
         }
     }
 
     /// Stores the tenure of the present set, which is about to end.
     pub(super) fn end_tenure(&mut self) {
-        let version = self.validators.version;
+        let version = self.records.validators.version;
         if version == 0 || !self.has(Feature::Tenures) {
             return;
         }
 
         // The set may have sealed more in the history that the cluster has lost. One validator's word would not do here.
-        let noted = self.meta.tenure.take().unwrap_or_default();
+        let noted = self.records.replace_tenure(None).unwrap_or_default();
         let tenure = if self.has_lost_records() { Tenure::UNLIMITED } else { noted };
-        self.validators.limits.get_or_insert_default().tenures.insert(version, tenure);
+        self.records.validators_mut().limits.get_or_insert_default().tenures.insert(version, tenure);
     }
 
     /// A quorum of the present set has proved a lost batch. If its set has ended since, that tenure is too short.
     pub(crate) fn lift_tenure(&mut self, lost: &Certificate, effects: &mut Effects) {
-        let limits = self.validators.limits.as_mut();
+        let limits = self.records.validators_mut().limits.as_mut();
         if let Some(tenure) = limits.and_then(|limits| limits.tenures.get_mut(&lost.attestation.set_version)) {
             *tenure = Tenure::UNLIMITED;
             self.publish_keys(effects);
@@ -42,19 +44,20 @@ impl State {
 
     /// When the cluster reaches [`Feature::Tenures`], limits all its sets to the numbers that are sealed by now.
     pub(crate) fn begin_tenures(&mut self, from: FeatureLevel, effects: &mut Effects) {
-        if from.has(Feature::Tenures) || !self.has(Feature::Tenures) || self.validators.version == 0 {
+        if from.has(Feature::Tenures) || !self.has(Feature::Tenures) || self.records.validators.version == 0 {
             return;
         }
 
-        self.meta.tenure = Some(self.unknown_tenure());
-        self.validators.limits = Some(self.unknown_limits());
+        self.records.replace_tenure(Some(self.unknown_tenure()));
+        self.records.validators_mut().limits = Some(self.unknown_limits());
         self.publish_keys(effects);
     }
 
     /// The limits of the ended sets of a state that has noted no tenures.
     pub(super) fn unknown_limits(&self) -> SetLimits {
         let tenure = self.unknown_tenure();
-        let ended = self.validators.sets.iter().filter(|(version, _)| *version < self.validators.version);
+        let ended =
+            self.records.validators.sets.iter().filter(|(version, _)| *version < self.records.validators.version);
         SetLimits { tenures: ended.map(|(version, _)| (*version, tenure)).collect(), ..SetLimits::default() }
     }
 
@@ -64,34 +67,34 @@ impl State {
         }
 
         // The newest batches may still be open.
-        let mut last_record = self.meta.records.sequence;
-        let mut last_batch = self.meta.records.batch;
-        while let Some(open) = self.batches.get(&last_batch).filter(|batch| batch.sealed.is_none()) {
+        let mut last_record = self.records.counters.sequence;
+        let mut last_batch = self.records.counters.batch;
+        while let Some(open) = self.records.batches.get(&last_batch).filter(|batch| batch.sealed.is_none()) {
             last_record = open.first_sequence - 1;
             last_batch -= 1;
         }
-        Tenure::unknown(last_record, last_batch, self.meta.statement.map_or(0, |last| last.round.0))
+        Tenure::unknown(last_record, last_batch, self.ledger.statement.map_or(0, |last| last.round.0))
     }
 
     /// Stores the validators after a change of tenures or withdrawals, and makes all nodes fetch the directory.
     pub(super) fn publish_keys(&mut self, effects: &mut Effects) {
         if self.has(Feature::Tenures) {
-            self.meta.keys_changed_at = Some(effects.index);
+            self.records.note_changed_keys(effects.index);
         }
-        self.store_validators(effects);
+        self.announce_validators(effects);
     }
 
     /// Whether an admin has withdrawn the set that sealed a batch.
     pub fn is_withdrawn(&self, batch: &Batch) -> bool {
-        let limits = self.validators.limits.as_ref();
+        let limits = self.records.validators.limits.as_ref();
         limits.zip(batch.sealed.as_ref()).is_some_and(|(limits, seal)| limits.withdrawn_ms(seal.set_version).is_some())
     }
 
     /// The records that the withdrawn sets of all incarnations can have sealed.
     pub(super) fn withdrawn_tenures(&self) -> RecordSet {
-        let earlier = self.validators.earlier.iter().flatten().map(|it| (it.genesis, &it.limits));
+        let earlier = self.records.validators.earlier.iter().flatten().map(|it| (it.genesis, &it.limits));
         let mut records = RecordSet::default();
-        for (genesis, limits) in earlier.chain([(self.meta.cluster.genesis, &self.validators.limits)]) {
+        for (genesis, limits) in earlier.chain([(self.group.cluster.genesis, &self.records.validators.limits)]) {
             for span in limits.iter().flat_map(SetLimits::withdrawn_spans) {
                 records.insert(genesis, span.numbers());
             }
@@ -127,7 +130,7 @@ impl State {
     /// Logs the decisions that a saved directory brings back after a restore, which may have lost their first lines.
     pub(super) fn log_learned_decisions(&self, new: &EarlierSets, admin: Option<Decision<'_>>, effects: &mut Effects) {
         let genesis = new.genesis;
-        let known = self.validators.earlier_of(genesis);
+        let known = self.records.validators.earlier_of(genesis);
 
         let mut changes = Vec::new();
         for (&version, &Withdrawal { is_withdrawn, .. }) in new.limits.iter().flat_map(|limits| &limits.withdrawals) {
@@ -148,31 +151,35 @@ impl State {
                 Some(decision) => decision.log_change(subject, from, to, effects),
                 None => {
                     let change = ChangeLogEntry::new(subject, from, to);
-                    effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
+                    effects.add_change(ChangeLogEntry { now_ms: self.clock.stamp_ms, ..change });
                 }
             }
         }
     }
 
     fn check_withdrawal(&self, set: SetId, is_withdrawn: bool) -> Result<(), Rejection> {
-        let is_present = set == SetId { genesis: self.meta.cluster.genesis, version: self.validators.version };
+        let is_present = set == SetId { genesis: self.group.cluster.genesis, version: self.records.validators.version };
+        let genesis =
+            if set.genesis == self.group.cluster.genesis { String::new() } else { format!("{}:", set.genesis) };
+        let what = |why: &str| format!("the set {genesis}{}: {why}", set.version);
+
         let why = match self.find_set(set) {
             None => "the cluster knows no such set",
             Some(_) if is_present => "it is the present one; first add or remove a validator",
             Some((keys, Some(limits))) if !is_withdrawn && lacks_keys(set.version, keys, limits) => {
-                "a restore has lost its keys; first run `pingward record import --keys FILE` with keys from before the withdrawal"
+                return Err(Cure::ImportEarlierKeys.of(what("a restore has lost its keys")));
             }
             Some(_) => return Ok(()),
         };
-        let genesis =
-            if set.genesis == self.meta.cluster.genesis { String::new() } else { format!("{}:", set.genesis) };
-        Err(Rejection::Malformed { what: format!("the set {genesis}{}: {why}", set.version) })
+        Err(Rejection::malformed(what(why)))
     }
 
     fn find_set(&self, set: SetId) -> Option<(&[NodeId], Option<&SetLimits>)> {
-        let (sets, limits) = match self.validators.earlier_of(set.genesis) {
+        let (sets, limits) = match self.records.validators.earlier_of(set.genesis) {
             Some(earlier) => (&earlier.sets, &earlier.limits),
-            None if set.genesis == self.meta.cluster.genesis => (&self.validators.sets, &self.validators.limits),
+            None if set.genesis == self.group.cluster.genesis => {
+                (&self.records.validators.sets, &self.records.validators.limits)
+            }
             None => return None,
         };
         let (_, keys) = sets.iter().find(|(version, _)| *version == set.version)?;
@@ -181,10 +188,11 @@ impl State {
 
     /// Returns whether the decision changes anything.
     fn store_withdrawal(&mut self, set: SetId, is_withdrawn: bool) -> bool {
-        let now_ms = self.meta.stamp_ms;
-        let limits = match self.validators.earlier.iter_mut().flatten().find(|it| it.genesis == set.genesis) {
+        let now_ms = self.clock.stamp_ms;
+        let validators = self.records.validators_mut();
+        let limits = match validators.earlier.iter_mut().flatten().find(|it| it.genesis == set.genesis) {
             Some(earlier) => &mut earlier.limits,
-            None => &mut self.validators.limits,
+            None => &mut validators.limits,
         };
 
         let before = limits.as_ref().and_then(|limits| limits.withdrawals.get(&set.version)).copied();

@@ -114,7 +114,7 @@ fn fund(world: &mut World, key: &SigningKey, points: i64) {
 
 /// Creates the seal of a batch with signatures of these keys.
 fn create_seal(world: &World, batch: u64, codes: &[u16], signers: &[u8]) -> Seal {
-    let batch = &world.state.batches[&batch];
+    let batch = &world.state.records.batches[&batch];
     let attestation = world.state.attestation(batch, codes).unwrap();
     let payload = attestation.payload();
     let signed = |number: &u8| (id(&key(*number)), sign(&key(*number), ATTESTATION_TYPE, &payload));
@@ -122,7 +122,7 @@ fn create_seal(world: &World, batch: u64, codes: &[u16], signers: &[u8]) -> Seal
     Seal {
         batch: batch.number,
         attempt: batch.attempt,
-        set_version: world.state.validators.version,
+        set_version: world.state.records.validators.version,
         codes: codes.to_vec(),
         signatures: signers.iter().map(signed).collect(),
         times: None,
@@ -154,11 +154,11 @@ fn random_commands_keep_numbers_and_rows_consistent() {
                 order(&mut world, records);
             }
             5..8 => {
-                let pending: Vec<u64> = world.state.record_index.pending.iter().copied().collect();
+                let pending: Vec<u64> = world.state.records.index.pending.iter().copied().collect();
                 let Some(batch) = pending.get(below(8) as usize).copied() else { continue };
-                let count = world.state.batches[&batch].count;
+                let count = world.state.records.batches[&batch].count;
                 let codes: Vec<u16> = (0..count).map(|_| below(3) as u16).collect();
-                let in_set = world.state.validators.keys();
+                let in_set = world.state.records.validators.keys();
                 let mut signers: Vec<u8> = (1..=6).filter(|number| in_set.contains(&id(&key(*number)))).collect();
                 signers.truncate(1 + below(5) as usize);
 
@@ -170,7 +170,7 @@ fn random_commands_keep_numbers_and_rows_consistent() {
             }
             8 => {
                 let number = 1 + below(6) as u8;
-                if below(2) == 0 && world.state.validators.set.len() > 2 {
+                if below(2) == 0 && world.state.records.validators.set.len() > 2 {
                     let _ = world.operate("", Operation::RemoveValidator(id(&key(number))));
                 } else {
                     let _ = add_validator(&mut world, number);
@@ -186,22 +186,23 @@ fn random_commands_keep_numbers_and_rows_consistent() {
 
         let state = &world.state;
         let mut next = 1;
-        for batch in state.batches.values() {
+        for batch in state.records.batches.values() {
             assert!(batch.first_sequence >= next, "a sequence number was given twice");
             next = batch.first_sequence + u64::from(batch.count);
-            assert_eq!(batch.sealed.is_none(), state.contents.contains_key(&batch.number));
+            assert_eq!(batch.sealed.is_none(), state.records.contents.contains_key(&batch.number));
         }
-        assert_eq!(state.meta.records.sequence + 1, next.max(state.meta.records.sequence + 1));
+        assert_eq!(state.records.counters.sequence + 1, next.max(state.records.counters.sequence + 1));
 
         let pending: u64 = state
+            .records
             .contents
             .values()
             .flat_map(|c| &c.records)
             .map(|submitted| submitted.record.payload.len() as u64)
             .sum();
-        assert_eq!(pending, state.record_index.pending_bytes);
+        assert_eq!(pending, state.records.index.pending_bytes);
     }
 
     assert!(seals > 20 && refusals > 5, "{seals} {refusals}");
-    assert!(world.state.meta.settled > RoundId(0));
+    assert!(world.state.rounds.settled > RoundId(0));
 }

@@ -6,17 +6,17 @@ use crate::model::policies::Slot;
 use crate::model::records::{Evidence, PolicyReadiness, Validator, ValidatorConnected};
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Decision, Effects, Feature, NodeId, Operation, PolicyEventKind,
-    Rejection, Reply, RowWrite, State, is_name,
+    Rejection, Reply, State, is_name,
 };
 
 impl State {
     /// Whether an operation can end the present set.
     pub fn may_end_set(&self, operation: &Operation) -> bool {
         if let Operation::AddValidator(validator) = operation {
-            return self.validators.get(&validator.node).is_none();
+            return self.records.validators.get(&validator.node).is_none();
         }
         if let Operation::UsePermit { applicant, .. } = operation {
-            return applicant.role == TrustedRole::Validator && self.validators.get(&applicant.node).is_none();
+            return applicant.role == TrustedRole::Validator && self.records.validators.get(&applicant.node).is_none();
         }
         matches!(operation, Operation::RemoveValidator(_))
     }
@@ -25,10 +25,10 @@ impl State {
     fn start_set_version(&mut self) {
         self.end_tenure();
 
-        let validators = &mut self.validators;
+        let validators = self.records.validators_mut();
         validators.version += 1;
         validators.sets.push((validators.version, validators.set.iter().map(|validator| validator.node).collect()));
-        if !self.meta.level.has(Feature::KeptRecords) {
+        if !self.settings.level.has(Feature::KeptRecords) {
             let over = validators.sets.len().saturating_sub(VALIDATOR_SETS);
             validators.sets.drain(..over);
         }
@@ -40,37 +40,37 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let malformed = |what: &str| Err(Rejection::Malformed { what: what.to_string() });
+        let malformed = |what: &str| Err(Rejection::malformed(what));
         if !validator.name.is_empty() && !is_name(&validator.name) {
             return malformed("the name: at most 32 of a-z, 0-9 and -");
         }
         if validator.address.is_empty() || validator.address.len() > REASON_BYTES {
             return malformed("the address: host:port of its gRPC");
         }
-        if self.meta.has_seat(validator.node)
+        if self.group.has_seat(validator.node)
             || self.members.get(&validator.node).is_some_and(|member| !member.hot.queue_state.is_out())
         {
             return Err(Rejection::WrongRole);
         }
 
-        let known = self.validators.get(&validator.node);
+        let known = self.records.validators.get(&validator.node);
         if known.is_some_and(|known| known.name == validator.name && known.address == validator.address) {
             return Ok(Reply::Changed { count: 0 });
         }
-        if known.is_none() && self.validators.set.len() >= VALIDATORS {
+        if known.is_none() && self.records.validators.set.len() >= VALIDATORS {
             return Err(Rejection::Full { what: format!("the set: at most {VALIDATORS} validators") });
         }
         if known.is_none() && self.has(Feature::KeptRecords) {
-            self.validators.check_keys(self.validators.set.len() + 1)?;
+            self.records.validators.check_keys(self.records.validators.set.len() + 1)?;
         }
 
         let has_connected =
-            known.is_some_and(|known| known.has_connected) || self.validators.former.contains(&validator.node);
+            known.is_some_and(|known| known.has_connected) || self.records.validators.former.contains(&validator.node);
         let from = known.map_or_else(String::new, |known| known.address.clone());
         // A new name or address does not start a new version of the set, so earlier signatures stay valid.
         let is_new = known.is_none();
 
-        let set = &mut self.validators;
+        let set = self.records.validators_mut();
         set.set.retain(|old| old.node != validator.node);
         set.set.push(Validator { has_connected, ..validator.clone() });
         set.set.sort_unstable_by_key(|validator| validator.node);
@@ -79,7 +79,7 @@ impl State {
             self.start_set_version();
         }
 
-        self.store_validators(effects);
+        self.announce_validators(effects);
         decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), effects);
         Ok(Reply::Changed { count: 1 })
     }
@@ -92,11 +92,12 @@ impl State {
         effects: &mut Effects,
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
-        self.validators.check_keys(set.len())?;
+        self.records.validators.check_keys(set.len())?;
 
-        self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
+        self.records.validators_mut().set =
+            set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
         self.start_set_version();
-        self.store_validators(effects);
+        self.announce_validators(effects);
         for validator in set {
             decision.log_change(
                 ChangeSubject::Validator(validator.node),
@@ -114,9 +115,9 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let from = self.validators.get(&node).ok_or(Rejection::UnknownValidator)?.address.clone();
-        self.drop_validator(node, effects);
-        self.store_validators(effects);
+        let from = self.records.validators.get(&node).ok_or(Rejection::UnknownValidator)?.address.clone();
+        self.drop_validator(node);
+        self.announce_validators(effects);
         decision.log_change(ChangeSubject::Validator(node), from, String::new(), effects);
         Ok(Reply::Changed { count: 1 })
     }
@@ -126,21 +127,21 @@ impl State {
     pub(crate) fn apply_evidence(&mut self, evidence: &Evidence, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.advance_time(evidence.now_ms);
         let (attestation, _) = evidence.check().map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
-        if attestation.cluster != self.meta.cluster {
+        if attestation.cluster != self.group.cluster {
             return Err(Rejection::Unsigned { why: "the attestations are for another cluster".into() });
         }
 
-        let from = self.validators.get(&evidence.validator).ok_or(Rejection::UnknownValidator)?.address.clone();
-        self.drop_validator(evidence.validator, effects);
+        let from = self.records.validators.get(&evidence.validator).ok_or(Rejection::UnknownValidator)?.address.clone();
+        self.drop_validator(evidence.validator);
         let reason = format!("signed two roots for batch {}, attempt {}", attestation.batch, attestation.attempt);
         let change = ChangeLogEntry::new(ChangeSubject::Equivocation(evidence.validator), from, String::new());
-        self.store_validators(effects);
-        effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason, ..change });
+        self.announce_validators(effects);
+        effects.add_change(ChangeLogEntry { now_ms: self.clock.stamp_ms, reason, ..change });
         Ok(Reply::Changed { count: 1 })
     }
 
-    fn drop_validator(&mut self, node: NodeId, effects: &mut Effects) {
-        let set = &mut self.validators;
+    fn drop_validator(&mut self, node: NodeId) {
+        let set = self.records.validators_mut();
         let has_connected = set.get(&node).is_some_and(|validator| validator.has_connected);
         set.set.retain(|validator| validator.node != node);
         if has_connected {
@@ -151,31 +152,17 @@ impl State {
         self.start_set_version();
 
         // The validator's acknowledgements of policies are dropped as well.
-        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.slot == Slot::Signing) {
-            let before = (row.ready_validators.len(), row.unready_validators.len());
-            row.ready_validators.retain(|able| *able != node);
-            row.unready_validators.retain(|(unable, _)| *unable != node);
-            if before != (row.ready_validators.len(), row.unready_validators.len()) {
-                effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
-            }
-        }
+        self.policies.forget_validator(node);
     }
 
-    pub(super) fn store_validators(&self, effects: &mut Effects) {
-        effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
-        effects.events.push(ClusterEvent::Validators { version: self.validators.version });
+    pub(super) fn announce_validators(&self, effects: &mut Effects) {
+        effects.events.push(ClusterEvent::Validators { version: self.records.validators.version });
     }
 
-    pub(crate) fn mark_connected(
-        &mut self,
-        connected: ValidatorConnected,
-        effects: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        let set = &mut self.validators;
+    pub(crate) fn mark_connected(&mut self, connected: ValidatorConnected) -> Result<Reply, Rejection> {
+        let set = self.records.validators_mut();
         let row = set.set.iter_mut().find(|row| row.node == connected.validator).ok_or(Rejection::UnknownValidator)?;
-        if !core::mem::replace(&mut row.has_connected, true) {
-            effects.writes.push(RowWrite::Validators(Box::new(set.clone())));
-        }
+        row.has_connected = true;
         Ok(Reply::Done)
     }
 
@@ -184,32 +171,22 @@ impl State {
         readiness: &PolicyReadiness,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let validator = self.validators.get(&readiness.validator).ok_or(Rejection::UnknownValidator)?;
+        let validator = self.records.validators.get(&readiness.validator).ok_or(Rejection::UnknownValidator)?;
         let name = if validator.name.is_empty() { validator.node.short() } else { validator.name.clone() };
-        let row = self.policies.get_mut(&readiness.policy).filter(|row| row.slot == Slot::Signing);
-        let row = row.ok_or(Rejection::UnknownPolicy)?;
-
-        let before = (row.ready_validators.clone(), row.unready_validators.clone());
-        row.ready_validators.retain(|node| *node != readiness.validator);
-        row.unready_validators.retain(|(node, _)| *node != readiness.validator);
-        let why = readiness.error.as_deref().map(|why| crate::rules::policies::stage::truncate(why, REASON_BYTES));
-        match why {
-            None => row.ready_validators.push(readiness.validator),
-            Some(why) => row.unready_validators.push((readiness.validator, why.to_string())),
+        if self.policies.get(&readiness.policy).is_none_or(|row| row.slot != Slot::Signing) {
+            return Err(Rejection::UnknownPolicy);
         }
-        row.ready_validators.sort_unstable();
-        row.unready_validators.sort_unstable();
 
-        if before == (row.ready_validators.clone(), row.unready_validators.clone()) {
+        let why = readiness.error.as_deref().map(|why| crate::rules::policies::stage::truncate(why, REASON_BYTES));
+        if !self.policies.note_readiness(&readiness.policy, readiness.validator, why) {
             return Ok(Reply::Done);
         }
 
-        effects.writes.push(RowWrite::Policy(readiness.policy, Some(Box::new(row.clone()))));
         effects.events.push(ClusterEvent::Policy {
             slot: Slot::Signing,
             policy: Some(readiness.policy),
             kind: if why.is_none() { PolicyEventKind::Ready } else { PolicyEventKind::Unready },
-            round: self.meta.settled,
+            round: self.rounds.settled,
             detail: match why {
                 Some(why) => format!("{name}: {why}"),
                 None => name,

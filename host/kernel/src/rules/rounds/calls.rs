@@ -54,15 +54,14 @@ impl DecisionInputs {
     /// Copies the policies' inputs for the round after the last settled one. `now_ms`: the time stamp of the
     /// settlement.
     pub fn gather(state: &State, report: Report, partials: Vec<SignedPartialReport>, now_ms: u64) -> Self {
-        let meta = &state.meta;
         let round = RoundInput {
             number: report.round.0,
             now_ms,
-            elapsed_ms: now_ms.saturating_sub(meta.settled_ms),
-            interval_ms: meta.settings.interval_ms,
+            elapsed_ms: now_ms.saturating_sub(state.rounds.settled_ms),
+            interval_ms: state.settings.active.interval_ms,
             population: report.len() as u32,
             suspect: report.guard_result.is_suspect(),
-            seed: meta.settled_digest,
+            seed: state.rounds.settled_digest,
         };
 
         // The settlement names both active policies, also one that is not called, so that `apply` can check them.
@@ -79,8 +78,8 @@ impl DecisionInputs {
         Self {
             mode: Mode::Stored,
             round,
-            settings_version: meta.settings_version,
-            state_index: meta.applied,
+            settings_version: state.settings.version,
+            state_index: state.group.applied,
             settings: state.call_settings(),
             members: common_columns(state, &report, now_ms),
             unclaimed,

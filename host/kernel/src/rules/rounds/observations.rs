@@ -7,13 +7,12 @@ use crate::model::rounds::{Condition, ExcuseKind, Presence, Report, fact};
 use crate::observe::rounds::blame::legacy::overrules_absence;
 use crate::observe::rounds::lone::Lone;
 use crate::rules::members::goodbye::SuperOutage;
-use crate::{Effects, Feature, FeatureLevel, State};
+use crate::{Feature, FeatureLevel, State};
 
 impl Settlement<'_> {
     /// Stores the observations of each member, and adds its presence to the round's record.
-    pub(super) fn store_observations(&mut self, effects: &mut Effects) {
+    pub(super) fn store_observations(&mut self) {
         let report = &self.settle.report;
-        let outage = SuperOutage::of(report, self.meta);
 
         let mut up = 0;
         let mut down = 0;
@@ -21,7 +20,7 @@ impl Settlement<'_> {
         for (at, (_, member)) in self.rows.iter_mut().enumerate() {
             let hot = &mut member.hot;
             store_presence(hot, report, at);
-            store_contact(hot, report, at, outage, self.meta.level);
+            store_contact(hot, report, at, self.outage, self.level);
             match hot.presence {
                 Presence::Up => up += 1,
                 Presence::Down => down += 1,
@@ -31,21 +30,19 @@ impl Settlement<'_> {
             let number = member.profile.summary().number;
             self.record.members.push(number);
             self.record.presence.push(hot.presence.code());
-            effects.store_hot(number);
         }
         self.record.counts = (up, down, unknown);
 
-        self.store_reported_addresses(effects);
+        self.store_reported_addresses();
     }
 
-    fn store_reported_addresses(&mut self, effects: &mut Effects) {
+    fn store_reported_addresses(&mut self) {
         for reported in &self.settle.report.addresses {
-            let Some((node, member)) = self.rows.get_mut(reported.index as usize) else { continue };
+            let Some((_, member)) = self.rows.get_mut(reported.index as usize) else { continue };
             let address = if reported.value.is_empty() { None } else { Some(reported.value.clone()) };
             let is_valid = is_printable(&reported.value, PONG_ADDRESS_CHARS);
             if is_valid && member.profile.address != address {
                 member.profile.address = address;
-                effects.store_profile(**node, member);
             }
         }
     }

@@ -10,15 +10,17 @@ use crate::model::policies::{Slot, Tariff};
 use crate::model::rounds::Presence;
 use crate::rules::policies::limits::tariff_fits;
 use crate::rules::standing::guardrails;
-use crate::{Digest, Effects, Feature, FeatureLevel, Meta, Points, RewardColumns, RoundId};
+use crate::state::Part;
+use crate::state::points::Ledger;
+use crate::{Digest, Feature, FeatureLevel, Points, RewardColumns, RoundId};
 
 impl Settlement<'_> {
     /// Pays the reward policy's points, and applies its tariff and the change of its memory.
-    pub(super) fn pay(&mut self, effects: &mut Effects) {
+    pub(super) fn pay(&mut self) {
         // There is no fair way to repair a wrong answer. Without a valid one nobody is paid, but the round goes on.
         let members_for_points = self.members_for_points;
         let checked = self.check_answer(
-            self.reward.row.active,
+            self.policies.slot(Slot::Reward).row.active,
             &self.settle.reward.answer,
             |columns, queued, description, settings, mode| {
                 guardrails::check_reward(columns, queued, members_for_points, description, settings, mode)
@@ -35,16 +37,16 @@ impl Settlement<'_> {
 
         let eligibility = Eligibility {
             is_suspect: self.settle.report.guard_result.is_suspect(),
-            level: self.meta.level,
-            settled: self.meta.settled,
+            level: self.level,
+            settled: self.settled,
         };
         self.pay_members(answer.columns, eligibility);
         self.apply_tariff(answer.columns.tariff, answer.policy);
 
         // The policy must not remember a payment to a member to which its answer did not apply.
-        let Self { rows, reward, .. } = self;
+        let Self { rows, policies, .. } = self;
         let applies_to = |member: &Member| eligibility.includes(member);
-        apply_memory_change(Slot::Reward, &mut reward.memory, &answer, rows, applies_to, effects);
+        apply_memory_change(Slot::Reward, policies, &answer, rows, applies_to);
     }
 
     fn pay_nobody(&mut self) {
@@ -59,7 +61,7 @@ impl Settlement<'_> {
 
             let is_eligible = eligibility.includes(member);
             let requested = Points(if is_eligible { *points } else { 0 });
-            let granted = grant(self.meta, &mut member.hot, requested);
+            let granted = grant(self.ledger, &mut member.hot, requested, self.level);
 
             // `explain` must tell an owner why the points differ from the policy's answer.
             if eligibility.is_away(member) {
@@ -75,9 +77,8 @@ impl Settlement<'_> {
 
     /// A tariff beyond the limits is no fault: the points are paid, and the previous tariff stays.
     fn apply_tariff(&mut self, tariff: Tariff, policy: Digest) {
-        if tariff_fits(&tariff, &self.meta.settings) {
-            self.meta.tariff = tariff;
-            self.meta.tariff_policy = Some(policy);
+        if tariff_fits(&tariff, self.settings) {
+            self.policies.set_tariff(tariff, Some(policy));
         } else {
             self.record.clamped += 1;
         }
@@ -85,16 +86,16 @@ impl Settlement<'_> {
 }
 
 /// Moves points between the treasury and a member. Returns the change of the member's earned points.
-fn grant(meta: &mut Meta, hot: &mut Hot, requested: Points) -> Points {
+fn grant(ledger: &mut Part<Ledger>, hot: &mut Hot, requested: Points, level: FeatureLevel) -> Points {
     match requested {
         Points(0) => Points::ZERO,
         // The policy saw the standing before this round, so it may pay a member that has just been excluded.
         Points(1..) if !hot.standing.is_paid() => Points::ZERO,
-        Points(1..) => meta.issue(hot, requested),
+        Points(1..) => ledger.issue(hot, requested, level),
         // No balance goes below zero, so a deduction takes at most the earned points.
         Points(..0) => {
-            let taken = meta.take(hot, Points::ZERO.minus(requested));
-            if meta.level.has(Feature::GuardedPolicies) {
+            let taken = ledger.take(hot, Points::ZERO.minus(requested));
+            if level.has(Feature::GuardedPolicies) {
                 hot.deductions = hot.deductions.plus(taken);
             }
             Points::ZERO.minus(taken)

@@ -2,14 +2,13 @@
 
 use crate::model::policies::Slot;
 use crate::{
-    Answer, ClusterEvent, Digest, Effects, Feature, Mode, Points, RoundRecord, RowWrite, Settle, SlotDecision,
-    SlotRecord, State,
+    Answer, ClusterEvent, Digest, Effects, Feature, Mode, Points, RoundRecord, Settle, SlotDecision, SlotRecord, State,
 };
 
 impl State {
     /// The round's record. The results are still empty; the settlement fills them in.
     pub(super) fn new_record(&self, settle: &Settle, now_ms: u64, effects: &Effects) -> RoundRecord {
-        let members = self.queue.len();
+        let members = self.members.queue.len();
         let is_simulated = effects.mode == Mode::Simulated;
         let (banned, left) = if is_simulated { (0, 0) } else { self.count_outside_queue() };
         let is_trusted = !settle.report.guard_result.is_suspect();
@@ -54,7 +53,7 @@ pub(super) fn store_record(mut record: RoundRecord, effects: &mut Effects) {
         sort_by_number(&mut record);
         effects.events.push(ClusterEvent::Round(Box::new(record.clone())));
     }
-    effects.writes.push(RowWrite::Round(Box::new(record)));
+    effects.add_round(record);
 }
 
 /// Sorts a record's columns by member number. They were built in the order of the queue.

@@ -27,11 +27,16 @@ use super::record::store_record;
 use crate::base::cbor::Codec as _;
 use crate::model::checks::CheckMode;
 use crate::model::members::Member;
-use crate::model::policies::{PolicyRow, Slot, SlotState};
+use crate::model::policies::{PolicyRow, Slot};
 use crate::model::rounds::Report;
+use crate::rules::members::goodbye::SuperOutage;
 use crate::rules::standing::hold::ExclusionWindow;
+use crate::state::Part;
+use crate::state::points::Ledger;
+use crate::state::policies::Policies;
 use crate::{
-    ClusterEvent, Digest, Effects, Feature, Meta, Mode, NodeId, Rejection, Reply, RoundId, RoundRecord, Settle, State,
+    ClusterEvent, Digest, Effects, Feature, FeatureLevel, Mode, NodeId, Rejection, Reply, RoundId, RoundRecord,
+    Settings, Settle, State,
 };
 
 impl State {
@@ -39,19 +44,20 @@ impl State {
     pub(crate) fn settle(&mut self, settle: &Settle, effects: &mut Effects) -> Result<Reply, Rejection> {
         // 1. A rejection must change nothing, so all checks come before the first change.
         self.check_settlement(settle)?;
-        let now_ms = self.advance_time_unchecked(settle.now_ms);
+        let now_ms = self.clock.advance(settle.now_ms);
         let mut record = self.new_record(settle, now_ms, effects);
 
         // 2. Which answers apply to a member depends on its presence, so the observations are stored first.
         self.store_facts(&settle.report, &mut record, effects);
-        let mut settlement = self.begin_settlement(settle, &mut record, effects);
-        settlement.store_observations(effects);
+        let staged = self.policies.by_digest.clone();
+        let mut settlement = self.begin_settlement(settle, &mut record, &staged, effects);
+        settlement.store_observations();
 
         // 3. A member that is suspended or banned in this round must earn nothing, so standings change before points.
         settlement.apply_judgement(effects);
 
         // 4. The reward policy did not know the new standings. The host withholds the points of excluded members.
-        settlement.pay(effects);
+        settlement.pay();
 
         // 5. The report refers to members by their positions, so the queue changes after everything that reads it.
         self.count_round(settle, &mut record, effects);
@@ -71,18 +77,17 @@ impl State {
     /// Ends a round for the cluster's time, policies and settings alone. The members stay as they are, so the state is
     /// no longer that of the cluster.
     pub(crate) fn settle_without_members(&mut self, settle: &Settle, effects: &mut Effects) {
-        self.meta.settled_ms = self.advance_time_unchecked(settle.now_ms);
-        self.meta.settled = settle.round;
-        self.drop_stale_policies(settle.round, effects);
+        self.rounds.skip_to(settle.round, self.clock.advance(settle.now_ms));
+        self.drop_stale_policies(settle.round);
         self.activate_scheduled_changes(settle.round.next(), effects);
-        self.meta.applied = effects.index;
+        self.group.note_applied(effects.index);
     }
 
     /// Checks that the settlement is for the next round, was made with the active policies and settings, and fits the
     /// queue.
     fn check_settlement(&self, settle: &Settle) -> Result<(), Rejection> {
-        let stale = |why: String| Err(Rejection::StaleSettlement { settled: self.meta.settled, why });
-        let next = self.meta.settled.next();
+        let stale = |why: String| Err(Rejection::StaleSettlement { settled: self.rounds.settled, why });
+        let next = self.rounds.settled.next();
         let report = &settle.report;
 
         // A retry, or the proposal of a former leader, must not settle a round twice.
@@ -94,13 +99,13 @@ impl State {
         }
 
         // The policies saw maintenance windows by the time before the jump.
-        if self.meta.has_jumped_since(settle.state_index, settle.now_ms) {
+        if self.clock.has_jumped_since(settle.state_index, settle.now_ms) {
             return stale("the cluster's time has jumped since".into());
         }
 
         // Answers are valid only for the settings and policies that gave them, and those may have changed since.
-        if settle.settings_version != self.meta.settings_version {
-            return stale(format!("settings version {} is active", self.meta.settings_version));
+        if settle.settings_version != self.settings.version {
+            return stale(format!("settings version {} is active", self.settings.version));
         }
         let deciding_policies = [(Slot::Reward, settle.reward.policy), (Slot::Ban, settle.ban.policy)];
         let check_policy = report.checks.as_ref().map(|checks| (Slot::Check, checks.policy));
@@ -113,8 +118,8 @@ impl State {
         }
 
         // The other steps read the report's columns by position.
-        if !report.is_well_formed(self.queue.len()) {
-            return stale(format!("its columns do not fit a queue of {} members", self.queue.len()));
+        if !report.is_well_formed(self.members.queue.len()) {
+            return stale(format!("its columns do not fit a queue of {} members", self.members.queue.len()));
         }
         Ok(())
     }
@@ -132,18 +137,19 @@ impl State {
         &'a mut self,
         settle: &'a Settle,
         record: &'a mut RoundRecord,
+        staged: &'a BTreeMap<Digest, PolicyRow>,
         effects: &mut Effects,
     ) -> Settlement<'a> {
         // The limit of points must not fall when members leave, so the state remembers their highest number.
-        let members_for_points = self.members_for_points(self.queue.len());
+        let members_for_points = self.members_for_points(self.members.queue.len());
         self.note_most_members(members_for_points);
 
-        let held_outside_queue = self.release_departed_members(effects);
+        let held_outside_queue = self.release_departed_members();
 
         // Banned members count towards the limit of exclusions, although they are no longer in the queue.
-        let [reward, ban, ..] = &mut self.slots;
-        let window = ExclusionWindow::new(settle.round, &self.meta, ban.row.moves_accepted);
-        let mut rows = Vec::with_capacity(self.queue.len());
+        let outage = SuperOutage::of(&settle.report, self);
+        let window = ExclusionWindow::new(settle.round, self, self.slot(Slot::Ban).row.moves_accepted);
+        let mut rows = Vec::with_capacity(self.members.queue.len());
         let mut excluded_count = 0;
         for (node, member) in self.members.iter_mut() {
             member.profile.cache_summary();
@@ -162,10 +168,13 @@ impl State {
             excluded_count,
             held_outside_queue,
             members_for_points,
-            meta: &mut self.meta,
-            reward,
-            ban,
-            policies: &self.policies,
+            outage,
+            level: self.settings.level,
+            settled: self.rounds.settled,
+            settings: &self.settings.active,
+            ledger: &mut self.ledger,
+            policies: &mut self.policies,
+            staged,
         }
     }
 
@@ -177,57 +186,29 @@ impl State {
                 record.exceptions = None;
             }
             self.record_bans(Some(settle), effects);
-            self.count_uptime(record, effects);
+            self.count_uptime(record);
         }
-        self.count_time_away(record, effects);
+        self.count_time_away(record);
     }
 
     /// Makes the round the last settled one, with what the next round must know of its supers and its guard.
     fn note_settled(&mut self, report: &Report, record: &RoundRecord, effects: &mut Effects) {
-        self.note_seats(report, record.round, effects);
-        self.note_guard(record, effects);
+        self.group.note_reports(&report.seats);
+        // A removed super is forgotten when its grace period is over.
+        self.forget_seats(|row| !row.reported && row.grace_until <= record.round);
 
-        self.meta.settled = record.round;
-        self.meta.settled_ms = record.now_ms;
-        self.meta.settled_term = record.term;
-        self.meta.settled_digest = record.digest;
+        self.rounds.settle(record);
+
+        let rounds = self.rounds.suspect_rounds;
+        if self.rounds.suspect && u64::from(rounds).is_multiple_of(self.settings.active.suspect_rounds) {
+            effects.events.push(ClusterEvent::AskOperator { round: record.round, rounds });
+        }
+
         self.advance_shortening();
 
         // The limits on joins apply to each round separately.
-        self.meta.joins = 0;
-        self.meta.group_joins.clear();
-        if let Some(restored) = &mut self.meta.restored {
-            restored.returned = 0;
-        }
-    }
-
-    /// Stores the report's data about the supers. A removed super is forgotten when its grace period is over.
-    fn note_seats(&mut self, report: &Report, round: RoundId, effects: &mut Effects) {
-        for row in self.meta.seats.iter_mut().chain(&mut self.meta.removed_seats) {
-            if let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) {
-                row.reported = seat.reported;
-                row.open_since_ms = seat.open_since_ms;
-                row.grace_until = seat.grace_until;
-                row.load_rounds = seat.load_rounds;
-            }
-        }
-        self.forget_seats(|row| !row.reported && row.grace_until <= round, effects);
-    }
-
-    /// Stores whether the round is trusted. Alerts the operator after several suspect rounds in a row.
-    fn note_guard(&mut self, record: &RoundRecord, effects: &mut Effects) {
-        self.meta.suspect = record.guard_result.is_suspect();
-        if !self.meta.suspect {
-            self.meta.suspect_rounds = 0;
-            self.meta.trusted = record.round;
-            return;
-        }
-
-        self.meta.suspect_rounds = self.meta.suspect_rounds.saturating_add(1);
-        let rounds = self.meta.suspect_rounds;
-        if u64::from(rounds).is_multiple_of(self.meta.settings.suspect_rounds) {
-            effects.events.push(ClusterEvent::AskOperator { round: record.round, rounds });
-        }
+        self.members.forget_joins();
+        self.restores.forget_returns();
     }
 
     /// Builds the queue of the next round.
@@ -236,10 +217,10 @@ impl State {
         self.update_queue(round, effects);
 
         // `apply` has no timer, so the settlement also deletes what has expired.
-        self.drop_empty_wallets(self.meta.confirmed_ms(), effects);
-        self.drop_expired_permits();
+        self.drop_empty_wallets(self.clock.confirmed_ms());
+        self.access.drop_expired_permits(self.clock.stamp_ms);
         if self.has(Feature::LongTermLimits) {
-            self.drop_expired_answers(effects);
+            self.drop_expired_answers();
         }
     }
 
@@ -248,14 +229,14 @@ impl State {
         self.store_policy_usage(settle);
         self.note_fuel(record);
         self.note_pay(record);
-        self.note_deductions(record, effects);
+        self.note_deductions(record);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, settle.round, part.fault.as_ref(), effects);
             if part.fault.is_none() && record.counts != (0, 0, 0) {
-                self.note_decided_round(part.slot, effects);
+                self.note_decided_round(part.slot);
             }
         }
-        self.drop_stale_policies(settle.round, effects);
+        self.drop_stale_policies(settle.round);
     }
 
     /// Activates the policies and settings that are due from the round `next`.
@@ -264,39 +245,39 @@ impl State {
             self.cancel_forbidden_change(slot, next, effects);
             self.activate_scheduled(slot, next, effects);
         }
-        self.activate_scheduled_settings(next, effects);
+        self.activate_scheduled_settings(next);
     }
 
     /// Activates settings that are due from the next round.
-    pub(crate) fn activate_scheduled_settings(&mut self, next: RoundId, effects: &mut Effects) {
-        let are_settings_due = self.meta.settings_next.as_ref().is_some_and(|(from, _)| *from <= next);
-        let are_versions_due = self.meta.versions_next.as_ref().is_some_and(|(from, _)| *from <= next);
+    pub(crate) fn activate_scheduled_settings(&mut self, next: RoundId) {
+        let are_settings_due = self.settings.next.as_ref().is_some_and(|(from, _)| *from <= next);
+        let are_versions_due = self.settings.versions_next.as_ref().is_some_and(|(from, _)| *from <= next);
         if !are_settings_due && !are_versions_due {
             return;
         }
 
-        if are_settings_due && let Some((_, settings)) = self.meta.settings_next.take() {
+        if are_settings_due && let Some((_, settings)) = self.settings.next.clone() {
             let turns_checks_off = settings.check_mode() == CheckMode::Off && self.check_mode() != CheckMode::Off;
             if turns_checks_off {
-                self.forget_checks(effects);
+                self.forget_checks();
             }
             self.begin_shortening(&settings, next);
-            self.keep_ban_lengths(self.meta.settled, settings.interval_ms, effects);
-            self.meta.settings = settings;
-            self.note_raised_limits(effects);
+            self.keep_ban_lengths(self.rounds.settled, settings.interval_ms);
+            self.settings.activate(settings);
+            self.note_raised_limits();
         }
-        if are_versions_due && let Some((_, versions)) = self.meta.versions_next.take() {
-            self.set_accepted_versions(&versions);
+        if are_versions_due && let Some((_, versions)) = self.settings.versions_next.clone() {
+            self.settings.accept_versions(&versions);
         }
 
-        self.meta.settings_version = self.meta.settings_version.saturating_add(1);
-        self.shorten_bans(effects);
+        self.settings.count_version();
+        self.shorten_bans();
     }
 
     /// Each super signs this digest in its next partial report, which reveals a super whose state differs.
     fn store_holdings_digest(&mut self, mode: Mode) {
         let is_compared = self.has(Feature::HoldingsDigest) && mode != Mode::Simulated;
-        self.meta.holdings_digest = if is_compared { Some(self.holdings_digest()) } else { None };
+        self.ledger.note_holdings(if is_compared { Some(self.holdings_digest()) } else { None });
     }
 }
 
@@ -320,10 +301,16 @@ pub(crate) struct Settlement<'a> {
     pub held_outside_queue: usize,
     /// See [`State::members_for_points`].
     pub members_for_points: usize,
-    pub meta: &'a mut Meta,
-    pub reward: &'a mut SlotState,
-    pub ban: &'a mut SlotState,
-    pub policies: &'a BTreeMap<Digest, PolicyRow>,
+    /// Set if the round follows an outage of the supers.
+    pub outage: Option<SuperOutage>,
+    pub level: FeatureLevel,
+    /// The round before this one.
+    pub settled: RoundId,
+    pub settings: &'a Settings,
+    pub ledger: &'a mut Part<Ledger>,
+    pub policies: &'a mut Part<Policies>,
+    /// The rows of `policies`, which answers borrow while the slots change.
+    pub staged: &'a BTreeMap<Digest, PolicyRow>,
 }
 
 #[cfg(test)]

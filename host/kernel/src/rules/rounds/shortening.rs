@@ -22,33 +22,30 @@ const MAX_RECONNECT_MS: u64 = REFUSED_WAIT_MS + 60_000;
 impl State {
     /// Call this before `new` replaces the active settings for the round `next`.
     pub(crate) fn begin_shortening(&mut self, new: &Settings, next: RoundId) {
-        let old = &self.meta.settings;
+        let old = &self.settings.active;
         if !self.has(Feature::RoundLengthGrace) || new.interval_ms >= old.interval_ms {
             return;
         }
 
         // Each wait of a follower is shorter than a grace period. Waits from before an earlier change may be longer.
         let old_grace_ms = old.grace_rounds.saturating_mul(old.interval_ms).min(MAX_RECONNECT_MS);
-        let left_ms = self.meta.shortening.map_or(old_grace_ms, |earlier| earlier.left_ms.max(old_grace_ms));
-        self.meta.shortening = Some(Shortening { first_round: next, old_interval_ms: old.interval_ms, left_ms });
+        let left_ms = self.settings.shortening.map_or(old_grace_ms, |earlier| earlier.left_ms.max(old_grace_ms));
+        self.settings.set_shortening(Some(Shortening { first_round: next, old_interval_ms: old.interval_ms, left_ms }));
     }
 
     /// Subtracts a settled round from the time that followers have left.
     pub(crate) fn advance_shortening(&mut self) {
         let passed_ms = self.shortest_settings().interval_ms;
-        let Some(shortening) = &mut self.meta.shortening else { return };
-
-        shortening.left_ms = shortening.left_ms.saturating_sub(passed_ms);
-        if shortening.left_ms == 0 {
-            self.meta.shortening = None;
-        }
+        let Some(shortening) = self.settings.shortening else { return };
+        let left_ms = shortening.left_ms.saturating_sub(passed_ms);
+        self.settings.set_shortening(if left_ms == 0 { None } else { Some(Shortening { left_ms, ..shortening }) });
     }
 
     /// The interval that welcomes announce, ms.
     pub(crate) fn announced_interval_ms(&self) -> u64 {
-        match self.meta.shortening {
-            Some(shortening) if self.meta.settled < shortening.first_round => shortening.old_interval_ms,
-            Some(_) | None => self.meta.settings.interval_ms,
+        match self.settings.shortening {
+            Some(shortening) if self.rounds.settled < shortening.first_round => shortening.old_interval_ms,
+            Some(_) | None => self.settings.active.interval_ms,
         }
     }
 }

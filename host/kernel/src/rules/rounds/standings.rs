@@ -16,7 +16,7 @@ use crate::model::policies::{MemoryPlace, Slot};
 use crate::model::rounds::Presence;
 use crate::rules::policies::STRIKES_BYTES;
 use crate::rules::standing::guardrails;
-use crate::{BanColumns, ClusterEvent, Effects, PolicyEventKind, RoundId, RowWrite, Standing};
+use crate::{BanColumns, ClusterEvent, Effects, PolicyEventKind, RoundId, Standing};
 use decision::StandingDecision;
 
 mod decision;
@@ -35,8 +35,8 @@ impl<'a> Settlement<'a> {
 
         // These follow from the round itself, so they happen even if the policy has failed or there is none.
         self.count_probation();
-        self.drop_answered_strikes(effects);
-        if self.ban.row.active.is_none() {
+        self.drop_answered_strikes();
+        if self.policies.slot(Slot::Ban).row.active.is_none() {
             return self.end_probations(effects);
         }
         let Some(answer) = self.checked_judgement() else { return };
@@ -57,15 +57,19 @@ impl<'a> Settlement<'a> {
         }
 
         // The policy must not remember a miss of a member that was not judged.
-        let Self { rows, ban, meta, .. } = self;
-        let applies_to = |member: &Member| judgement_applies(member, meta.settled);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, applies_to, effects);
+        let Self { rows, policies, settled, .. } = self;
+        let applies_to = |member: &Member| judgement_applies(member, *settled);
+        apply_memory_change(Slot::Ban, policies, &answer, rows, applies_to);
         self.note_held(effects);
     }
 
     /// The ban policy's answer; `None` if it was not called, or has a fault. The round's record gets that fault.
     fn checked_judgement(&mut self) -> Option<CheckedAnswer<'a, BanColumns>> {
-        match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
+        match self.check_answer(
+            self.policies.slot(Slot::Ban).row.active,
+            &self.settle.ban.answer,
+            guardrails::check_ban,
+        ) {
             Ok(answer) => answer,
             Err(fault) => {
                 self.set_fault(Slot::Ban, fault);
@@ -76,21 +80,21 @@ impl<'a> Settlement<'a> {
 
     /// Clears the strikes of members that answered, in each saved memory that has nothing but strikes. Its policy may count
     /// consecutive misses, and an answer ends the series.
-    fn drop_answered_strikes(&mut self, effects: &mut Effects) {
-        let rows = self.ban.saved_rows();
-        let previous = self.ban.row.previous.and_then(|digest| self.policies.get(&digest));
+    fn drop_answered_strikes(&mut self) {
+        let rows = self.policies.slot(Slot::Ban).saved_rows();
+        let previous = self.policies.slot(Slot::Ban).row.previous.and_then(|digest| self.staged.get(&digest));
         let has_only_strikes = |place: MemoryPlace| match rows.iter().find(|row| row.place == place) {
             Some(row) => row.layout.bytes() == 0,
             // Below feature level 12, the saved memory is that of the previous policy.
             None => previous.is_some_and(|row| row.description.memory_bytes == 0),
         };
-        let saved = self.ban.saved.iter().filter(|(_, memory)| memory.row_bytes == STRIKES_BYTES);
+        let saved = self.policies.slot(Slot::Ban).saved.iter().filter(|(_, memory)| memory.row_bytes == STRIKES_BYTES);
         let places: Vec<MemoryPlace> =
             saved.map(|(place, _)| *place).filter(|place| has_only_strikes(*place)).collect();
 
         for place in places {
             for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
-                self.ban.clear_row(Slot::Ban, place, member.profile.summary().number, effects);
+                self.policies.clear_memory(Slot::Ban, place, member.profile.summary().number);
             }
         }
     }
@@ -104,7 +108,7 @@ impl<'a> Settlement<'a> {
 
     /// Ends probations that are over, if the slot has no policy. Otherwise they end with a policy's decision.
     fn end_probations(&mut self, effects: &mut Effects) {
-        let settled = self.meta.settled;
+        let settled = self.settled;
         for at in 0..self.rows.len() {
             let Some((_, member)) = self.rows.get(at) else { continue };
             let is_over = member.hot.standing == Standing::Probation && member.hot.probation_left == 0;
@@ -121,16 +125,15 @@ impl<'a> Settlement<'a> {
     fn note_held(&mut self, effects: &mut Effects) {
         let has_held_member = self.held_outside_queue > 0 || self.rows.iter().any(|(_, member)| member.hot.is_held);
         let held = self.record.held > 0 || has_held_member;
-        if self.ban.row.has_held_moves == held {
+        if self.policies.slot(Slot::Ban).row.has_held_moves == held {
             return;
         }
 
-        self.ban.row.has_held_moves = held;
-        effects.writes.push(RowWrite::Slot(Slot::Ban, Box::new(self.ban.row.clone())));
+        self.policies.set_hold(held);
         if held {
             effects.events.push(ClusterEvent::Policy {
                 slot: Slot::Ban,
-                policy: self.ban.row.active,
+                policy: self.policies.slot(Slot::Ban).row.active,
                 kind: PolicyEventKind::Held,
                 round: self.settle.round,
                 detail: format!(

@@ -97,7 +97,7 @@ impl State {
         if member.retirement().is_some() {
             return Err(Some(HelloRejection::Retired));
         }
-        if let Some(Ban { until, .. }) = member.ban(self.meta.settled) {
+        if let Some(Ban { until, .. }) = member.ban(self.rounds.settled) {
             return Err(Some(HelloRejection::Banned {
                 until,
                 until_ms: self.round_end_ms(until),
@@ -108,14 +108,16 @@ impl State {
         match member.hot.queue_state {
             QueueState::Out => return Err(None),
             QueueState::OutOutdated => {
-                return Err(Some(HelloRejection::Outdated { accept: self.meta.settings.accept_versions.to_string() }));
+                return Err(Some(HelloRejection::Outdated {
+                    accept: self.settings.active.accept_versions.to_string(),
+                }));
             }
             QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
         }
 
         let status = self.member_status(node).ok_or(None)?;
         let until_ms = status.until.map(|until| self.round_end_ms(until));
-        let maintenance = member.next_window(&self.meta, self.meta.stamp_ms).map(|(window, _)| window);
+        let maintenance = member.next_window(self, self.clock.stamp_ms).map(|(window, _)| window);
         Ok(FollowerStatus { status, until_ms, warning: None, checks: None, maintenance, state: None })
     }
 }

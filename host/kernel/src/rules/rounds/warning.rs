@@ -16,7 +16,7 @@ impl State {
         let Some(member) = self.members.get(node) else { return Vec::new() };
         let version = member.profile.version;
         let outdated = self
-            .meta
+            .settings
             .versions_next
             .as_ref()
             .filter(|(_, versions)| member.has_said_hello() && !versions.accepts(version));

@@ -122,18 +122,17 @@ impl WelcomeContent {
             (row.active, row.scheduled)
         });
 
-        let meta = &state.meta;
-        let settings_version = meta.settings_version;
+        let settings_version = state.settings.version;
         let interval_ms = state.announced_interval_ms();
-        let membership_index = meta.membership_index;
-        let set_version = state.validators.version;
+        let membership_index = state.group.membership_index;
+        let set_version = state.records.validators.version;
         Self {
-            leader: meta.leader,
+            leader: state.group.leader,
             settings_version,
             interval_ms,
             membership_index,
             set_version,
-            keys_changed_at: meta.keys_changed_at,
+            keys_changed_at: state.records.keys_changed_at,
             policies,
         }
     }
@@ -148,24 +147,23 @@ impl State {
     /// The welcome of a super whose clock shows `now_ms`. `spread_ms` is that super's
     /// [spread](crate::rules::members::reception::SuperLoad::spread_ms).
     pub fn welcome(&self, spread_ms: u64, now_ms: u64, public_url: Option<String>) -> Welcome {
-        let meta = &self.meta;
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         let grace_ms = grace_rounds(settings, spread_ms).saturating_mul(settings.interval_ms);
-        let holders = meta.seats.iter().map(|row| &row.holder);
+        let holders = self.group.seats.iter().map(|row| &row.holder);
 
         Welcome {
-            cluster: meta.cluster.clone(),
-            leader: meta.leader,
+            cluster: self.group.cluster.clone(),
+            leader: self.group.leader,
             interval_ms: self.announced_interval_ms(),
             timeout_ms: settings.timeout_ms(),
-            settings_version: meta.settings_version,
+            settings_version: self.settings.version,
             reconnect_spread_ms: spread_ms,
             backoff_cap_ms: grace_ms / 2,
             supers: holders.map(|holder| SuperAddress { key: holder.node, address: holder.address.clone() }).collect(),
             observers: u32::try_from(settings.observers).unwrap_or(u32::MAX),
-            validator_set_version: self.validators.version,
-            had_validators: self.validators.earlier.is_some(),
-            keys_changed_at: meta.keys_changed_at.unwrap_or(LogIndex(0)),
+            validator_set_version: self.records.validators.version,
+            had_validators: self.records.validators.earlier.is_some(),
+            keys_changed_at: self.records.keys_changed_at.unwrap_or(LogIndex(0)),
             ancestors: Some(self.ancestors().to_vec()),
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
@@ -195,7 +193,7 @@ fn policies(state: &State) -> Policies {
         SlotPolicies { slot, active: row.active.map(name), scheduled }
     });
 
-    Policies { as_of: state.meta.applied, settled: state.meta.settled, slots: slots.collect() }
+    Policies { as_of: state.group.applied, settled: state.rounds.settled, slots: slots.collect() }
 }
 
 const fn kind(scheduled: &ScheduledActivation) -> ScheduledKind {

@@ -38,7 +38,7 @@ impl State {
         }
         // A lower `guardrails.members` does not shorten the queue.
         let checked =
-            next.check().and_then(|()| next.check_members("the length of the queue", self.queue.len() as u64));
+            next.check().and_then(|()| next.check_members("the length of the queue", self.members.queue.len() as u64));
         checked.map_err(|error| refused(changes.last().map_or("", |change| &change.key), error))?;
         Ok(next)
     }
@@ -61,11 +61,11 @@ impl State {
             decision.log(ChangeLogEntry { interval_ms: self.logged_interval_ms(), ..change }, effects);
         }
 
-        let round = self.meta.settled.plus(NOTICE_ROUNDS);
+        let round = self.rounds.settled.plus(NOTICE_ROUNDS);
         if next == before {
             let scheduled = self.scheduled_round(changes).filter(|_| self.has(Feature::IdempotentOperations));
             return Ok(Reply::From {
-                round: scheduled.unwrap_or(self.meta.settled.next()),
+                round: scheduled.unwrap_or(self.rounds.settled.next()),
                 memory_empty: 0,
                 strikes_reset: 0,
             });
@@ -73,21 +73,21 @@ impl State {
 
         // At feature level 0, accepted versions always change at once.
         if !self.has(Feature::VersionNotice) {
-            self.meta.settings.accept_versions = next.accept_versions.clone();
-            self.meta.settings_next = Some((round, next));
+            self.settings.accept_versions(&next.accept_versions);
+            self.settings.schedule(round, next);
             return Ok(Reply::From { round, memory_empty: 0, strikes_reset: 0 });
         }
 
         let old = before.accept_versions.clone();
         let versions = next.accept_versions.clone();
-        let versions_from = if versions == old { self.meta.settled.next() } else { self.accept_versions(versions) };
-        let next = Settings { accept_versions: self.meta.settings.accept_versions.clone(), ..next };
+        let versions_from = if versions == old { self.rounds.settled.next() } else { self.accept_versions(versions) };
+        let next = Settings { accept_versions: self.settings.active.accept_versions.clone(), ..next };
         // Only the accepted versions changed.
         if next == (Settings { accept_versions: next.accept_versions.clone(), ..before }) {
             return Ok(Reply::From { round: versions_from, memory_empty: 0, strikes_reset: 0 });
         }
 
-        self.meta.settings_next = Some((round, next));
+        self.settings.schedule(round, next);
         Ok(Reply::From { round: versions_from.max(round), memory_empty: 0, strikes_reset: 0 })
     }
 
@@ -97,14 +97,14 @@ impl State {
         const KEY: &str = "payouts.hide_addresses";
         // A new cluster raises its level too, before its first round, and has the settings of its config.
         let is_upgrade =
-            !from.has(Feature::TimedBans) && self.has(Feature::TimedBans) && self.meta.settled > RoundId(0);
+            !from.has(Feature::TimedBans) && self.has(Feature::TimedBans) && self.rounds.settled > RoundId(0);
         if !is_upgrade || self.hides_payout_addresses() || self.is_value_in_a_file(KEY, "false") {
             return;
         }
 
-        let unchanged = (self.meta.settled.plus(NOTICE_ROUNDS), self.meta.settings.clone());
-        let (_, next) = self.meta.settings_next.get_or_insert(unchanged);
-        next.hide_payout_addresses = 1;
+        let unchanged = (self.rounds.settled.plus(NOTICE_ROUNDS), self.settings.active.clone());
+        let (round, next) = self.settings.next.clone().unwrap_or(unchanged);
+        self.settings.schedule(round, Settings { hide_payout_addresses: 1, ..next });
 
         let change = ChangeLogEntry::new(ChangeSubject::Setting(KEY.into()), "false".into(), "true".into());
         let reason = "the upgrade hides payout addresses; an admin can show them again".into();
@@ -113,12 +113,12 @@ impl State {
 
     /// The round from which all of these settings have their latest values; `None` if they have them already.
     fn scheduled_round(&self, changes: &[SettingChange]) -> Option<RoundId> {
-        let active = &self.meta.settings;
+        let active = &self.settings.active;
         let differs =
             |next: &Settings| changes.iter().any(|change| next.value(&change.key) != active.value(&change.key));
-        let settings = self.meta.settings_next.as_ref().filter(|(_, next)| differs(next)).map(|(round, _)| *round);
+        let settings = self.settings.next.as_ref().filter(|(_, next)| differs(next)).map(|(round, _)| *round);
         let versions = self
-            .meta
+            .settings
             .versions_next
             .as_ref()
             .filter(|(_, versions)| differs(&Settings { accept_versions: versions.clone(), ..active.clone() }));
@@ -128,30 +128,21 @@ impl State {
     /// The first round with a new range of accepted versions: the next one, or one after the notice period if a version is
     /// excluded.
     pub(crate) fn first_round_with(&self, versions: &VersionRange) -> RoundId {
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         if versions.covers(&settings.accept_versions) || !self.has(Feature::VersionNotice) {
-            return self.meta.settled.next();
+            return self.rounds.settled.next();
         }
-        self.meta.settled.plus(settings.notice_rounds.max(NOTICE_ROUNDS))
+        self.rounds.settled.plus(settings.notice_rounds.max(NOTICE_ROUNDS))
     }
 
     /// Changes the accepted versions, or schedules that. Returns the first round with the new range.
     fn accept_versions(&mut self, versions: VersionRange) -> RoundId {
         let round = self.first_round_with(&versions);
-        self.meta.versions_next = None;
-        if round == self.meta.settled.next() {
-            self.set_accepted_versions(&versions);
+        if round == self.rounds.settled.next() {
+            self.settings.accept_versions(&versions);
         } else {
-            self.meta.versions_next = Some((round, versions));
+            self.settings.schedule_versions(round, versions);
         }
         round
-    }
-
-    /// Activates a range of accepted versions, also in the scheduled settings.
-    pub(crate) fn set_accepted_versions(&mut self, versions: &VersionRange) {
-        let next = self.meta.settings_next.as_mut().map(|(_, next)| next);
-        for settings in next.into_iter().chain([&mut self.meta.settings]) {
-            settings.accept_versions = versions.clone();
-        }
     }
 }

@@ -11,8 +11,8 @@ use crate::model::policies::Slot;
 use crate::model::settings::config_file::history::KeyHistory;
 use crate::model::settings::config_file::{ConfigFiles, FileEntry, FileKey, FileReading, FileValue};
 use crate::{
-    AuthMethod, Digest, Effects, Feature, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite, SettingChange,
-    Settings, State,
+    AuthMethod, Digest, Effects, Feature, Mode, NodeId, Operate, Operation, Rejection, Reply, SettingChange, Settings,
+    State,
 };
 use history::InCluster;
 
@@ -49,12 +49,12 @@ pub enum Hold {
 impl State {
     /// Whether this super can report its file.
     pub fn accepts_file_of(&self, node: NodeId) -> bool {
-        self.has(Feature::ConfigFileReports) && self.meta.has_seat(node)
+        self.has(Feature::ConfigFileReports) && self.group.has_seat(node)
     }
 
     /// Whether a report would change nothing, so that it can stay out of the log.
     pub fn knows_file(&self, reading: &FileReading) -> bool {
-        self.meta.config_files.as_ref() == Some(&self.files_with(reading))
+        self.settings.config_files.as_ref() == Some(&self.files_with(reading))
     }
 
     /// The edits of all supers that have not applied, including those of a file that is not reported yet.
@@ -69,7 +69,7 @@ impl State {
 
     /// A value on which the files of all supers agree, and which has never been an edit.
     fn ignored_value(&self, key: &FileKey, history: &KeyHistory) -> Option<UnappliedEdit> {
-        let supers: Vec<NodeId> = self.meta.seats.iter().map(|row| row.holder.node).collect();
+        let supers: Vec<NodeId> = self.group.seats.iter().map(|row| row.holder.node).collect();
         let entry = history.shared_first_entry(&supers)?;
         // Before feature level 8, the state stored the value of only one file.
         let has_applied = self.legacy_file_entry(key, entry).is_some_and(|before| before.written == entry.written);
@@ -84,7 +84,7 @@ impl State {
 
     /// The pending edits of settings. They apply together, because settings can depend on each other.
     pub fn pending_file_settings(&self) -> Vec<SettingChange> {
-        let histories = self.meta.config_files.iter().flat_map(|files| &files.keys);
+        let histories = self.settings.config_files.iter().flat_map(|files| &files.keys);
         let change = |(key, history): (&FileKey, &KeyHistory)| match (key, &history.pending().next()?.effective) {
             (FileKey::Setting(key), FileValue::Setting(value)) => {
                 Some(SettingChange { key: key.clone(), value: value.clone() })
@@ -105,20 +105,20 @@ impl State {
         }
         let mut values = reading.entries.values().flat_map(|entry| [&entry.written, &entry.effective]);
         if values.any(|value| matches!(value, FileValue::Setting(text) if text.len() > 2 * REASON_BYTES)) {
-            return Err(Rejection::Malformed { what: "the config file: the value of a setting is too long".into() });
+            return Err(Rejection::malformed("the config file: the value of a setting is too long"));
         }
 
-        self.meta.config_files = Some(self.files_with(reading));
+        self.settings.note_files(self.files_with(reading));
         Ok(Reply::Done)
     }
 
     fn files_with(&self, reading: &FileReading) -> ConfigFiles {
-        let mut files = self.meta.config_files.clone().unwrap_or_default();
+        let mut files = self.settings.config_files.clone().unwrap_or_default();
         let is_first = files.readers.insert(reading.node) || reading.is_new_super;
         for (key, entry) in &reading.entries {
             // The first reading lacks a slot whose component could not be read.
             let is_new_slot = matches!(key, FileKey::Policy(_)) && !files.keys.contains_key(key);
-            let is_first = is_first || is_new_slot && self.meta.file_owner == Some(reading.node);
+            let is_first = is_first || is_new_slot && self.settings.file_owner == Some(reading.node);
             let is_unused = entry.written == FileValue::Absent && !is_first && !files.keys.contains_key(key);
             if is_unused || !self.has_file_key(key) {
                 continue;
@@ -144,7 +144,7 @@ impl State {
     fn read_first(&self, history: &mut KeyHistory, reading: &FileReading, key: &FileKey, entry: &FileEntry) {
         let node = reading.node;
         let cluster = self.in_cluster(key);
-        if self.meta.file_owner == Some(node) && !reading.is_new_super {
+        if self.settings.file_owner == Some(node) && !reading.is_new_super {
             match self.legacy_file_entry(key, entry) {
                 Some(before) => history.start_from(node, &before),
                 None if cluster.is_empty_slot() && entry.effective != FileValue::Absent => history.fill(node, entry),
@@ -177,12 +177,12 @@ impl State {
         match self.file_history(&FileKey::Setting(name.into())) {
             Some(history) => history.is_written(&FileValue::Setting(text.into())),
             // Before feature level 8, the state stored the values of only one file.
-            None => self.meta.file_settings.iter().any(|(key, value)| key == name && value == text),
+            None => self.settings.file_settings.iter().any(|(key, value)| key == name && value == text),
         }
     }
 
     fn file_history(&self, key: &FileKey) -> Option<&KeyHistory> {
-        self.meta.config_files.as_ref()?.keys.get(key)
+        self.settings.config_files.as_ref()?.keys.get(key)
     }
 
     fn in_cluster(&self, key: &FileKey) -> InCluster {
@@ -219,7 +219,7 @@ impl State {
         for (key, value) in decided_keys(self, &operate.operation) {
             if self.file_history(&key).is_some() && !self.is_pending_edit(&key, &value) {
                 let what = format!("the edit of {key}: it has applied, or a later decision has replaced it");
-                return Err(Rejection::Malformed { what });
+                return Err(Rejection::malformed(what));
             }
         }
         Ok(())
@@ -229,7 +229,7 @@ impl State {
     pub(crate) fn end_file_edits(&mut self, operate: &Operate) {
         for (key, _) in decided_keys(self, &operate.operation) {
             let cluster = self.in_cluster(&key);
-            let Some(history) = self.file_history_mut(&key) else { continue };
+            let Some(history) = self.settings.file_history_mut(&key) else { continue };
             if operate.by != AuthMethod::File {
                 history.overrule();
             }
@@ -238,28 +238,16 @@ impl State {
         }
     }
 
-    /// Forgets the file of a super that leaves the group. An edit that only this file has ends.
-    pub(crate) fn forget_file(&mut self, node: NodeId) {
-        let Some(files) = &mut self.meta.config_files else { return };
-        files.readers.remove(&node);
-        files.keys.values_mut().for_each(|history| history.forget(node));
-    }
-
     /// After a restore, the backup's settings and policies apply, and not those of the file on the restoring machine.
-    pub(crate) fn forget_all_files(&mut self, effects: &mut Effects) {
-        self.meta.file_owner = None;
+    pub(crate) fn forget_all_files(&mut self) {
+        self.settings.set_file_owner(None);
         if !self.has(Feature::ConfigFileReports) {
             return;
         }
 
-        let readers = self.meta.config_files.as_ref().map(|files| files.readers.clone());
-        readers.into_iter().flatten().for_each(|node| self.forget_file(node));
-        for slot in Slot::ALL {
-            let row = &mut self.slot_mut(slot).row;
-            if row.file_policy.take().is_some() {
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            }
-        }
+        let readers = self.settings.config_files.as_ref().map(|files| files.readers.clone());
+        readers.into_iter().flatten().for_each(|node| self.settings.forget_file(node));
+        self.policies.forget_file_policies();
     }
 }
 

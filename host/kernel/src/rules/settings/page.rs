@@ -10,7 +10,7 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let before = self.meta.page.clone().unwrap_or_default();
+        let before = self.settings.page.clone().unwrap_or_default();
         let new_or = |new: &Option<String>, old: &String| match new {
             Some(new) => new.replace("\r\n", "\n").trim().into(),
             None => old.clone(),
@@ -39,7 +39,8 @@ impl State {
             count += 1;
         }
 
-        self.meta.page = Some(page).filter(|page| page.texts().iter().any(|(_, text)| !text.is_empty()));
+        let has_text = page.texts().iter().any(|(_, text)| !text.is_empty());
+        self.settings.set_page(has_text.then_some(page));
         Ok(Reply::Changed { count })
     }
 }
@@ -56,7 +57,7 @@ mod tests {
         let mut world = World::create(Settings::default(), &[]);
         let mut set = |change: PageChange| {
             let reply = world.operate("", Operation::SetPage(change.into())).reply;
-            reply.map(|_| world.state.meta.page.clone().unwrap_or_default())
+            reply.map(|_| world.state.settings.page.clone().unwrap_or_default())
         };
         let text = |text: &str| Some(String::from(text));
 
@@ -91,6 +92,6 @@ mod tests {
         }
 
         world.operate("", link("")).reply.unwrap();
-        assert_eq!(world.state.meta.page, None);
+        assert_eq!(world.state.settings.page, None);
     }
 }

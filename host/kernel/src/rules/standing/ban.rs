@@ -51,7 +51,7 @@ impl Member {
     }
 
     /// Its standing, where a ban that is served as a suspension counts as a ban.
-    pub const fn imposed_standing(&self) -> Standing {
+    pub fn imposed_standing(&self) -> Standing {
         if self.hot.serves_ban { Standing::Banned } else { self.hot.standing }
     }
 
@@ -115,37 +115,35 @@ impl State {
     pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, effects: &mut Effects) {
         let stores_last_bans = self.stores_last_bans();
         let Some(member) = self.members.get_mut(&node) else { return };
-        let from = member.recorded_standing(self.meta.level);
-        if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
+        let from = member.recorded_standing(self.settings.level);
+        if member.hot.standing != Standing::Banned && !member.has_served_ban(self.rounds.settled) {
             return;
         }
 
         if stores_last_bans && let Some(policy) = member.profile.decided_by {
-            let length_ms = member.ban_terms(self.meta.settings.interval_ms).length_ms;
+            let length_ms = member.ban_terms(self.settings.active.interval_ms).length_ms;
             let origin = BanOrigin { policy, round: member.hot.excluded_at };
-            let origin = if self.meta.level.has(Feature::SafeDefaults) { Some(origin) } else { None };
+            let origin = if self.settings.level.has(Feature::SafeDefaults) { Some(origin) } else { None };
             member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms, origin });
         }
 
-        let starts_afresh = self.meta.level.has(Feature::FreshStartAfterBan);
+        let starts_afresh = self.settings.level.has(Feature::FreshStartAfterBan);
         member.hot.standing = Standing::Probation;
         member.hot.serves_ban = false;
-        member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
+        member.hot.probation_left = u32::try_from(self.settings.active.probation_rounds).unwrap_or(u32::MAX);
         member.hot.until = RoundId(0);
         member.profile.ban_terms = None;
         member.profile.reason = "the ban is over".into();
-        member.note_restriction_change(self.meta.level, now_ms);
+        member.note_restriction_change(self.settings.level, now_ms);
         if starts_afresh {
             member.hot.strikes = 0;
         }
 
         let number = member.profile.number;
-        effects.store_profile(node, member);
-        effects.store_hot(number);
         effects.add_move(Move {
             index: effects.index,
             node,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             now_ms,
             from,
             to: Standing::Probation,
@@ -158,7 +156,7 @@ impl State {
 
         // Misses from before the ban must not cause another ban.
         if starts_afresh {
-            self.clear_memories(Slot::Ban, number, effects);
+            self.policies.clear_memories(Slot::Ban, number);
         }
     }
 
@@ -171,16 +169,15 @@ impl State {
     }
 
     /// A ban that was a mistake must not lengthen the next one.
-    pub(crate) fn forget_last_ban(&mut self, node: NodeId, effects: &mut Effects) {
+    pub(crate) fn forget_last_ban(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node).filter(|member| member.profile.last_ban.is_some()) {
             member.profile.last_ban = None;
-            effects.store_profile(node, member);
         }
     }
 
     /// The counts [`banned`](crate::RoundRecord::banned) and [`left`](crate::RoundRecord::left) of the next round.
     pub(crate) fn count_outside_queue(&self) -> (u32, u32) {
-        if self.members.len() == self.queue.len() || !self.has(Feature::BannedCount) {
+        if self.members.len() == self.members.queue.len() || !self.has(Feature::BannedCount) {
             return (0, 0);
         }
 
@@ -213,11 +210,11 @@ impl State {
 
     /// The members and the last round of an operator's ban. Previews call this too.
     pub fn check_ban(&self, nodes: &[NodeId], rounds: u64) -> Result<(BTreeSet<NodeId>, RoundId), Rejection> {
-        let longest = self.meta.settings.longest_ban_rounds();
+        let longest = self.settings.active.longest_ban_rounds();
         if !(1..=longest).contains(&rounds) {
             return Err(Rejection::OutOfBounds { what: "rounds".into(), min: 1, max: longest });
         }
-        Ok((self.select_members(nodes)?, self.meta.settled.plus(rounds)))
+        Ok((self.select_members(nodes)?, self.rounds.settled.plus(rounds)))
     }
 
     /// Bans members for an operator.
@@ -257,9 +254,9 @@ impl State {
         let nodes = self.select_members(nodes)?;
         for node in &nodes {
             self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, effects);
-            self.forget_last_ban(*node, effects);
+            self.forget_last_ban(*node);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
-            self.clear_memories(Slot::Ban, number, effects);
+            self.policies.clear_memories(Slot::Ban, number);
         }
 
         if let Some(node) = nodes.first()
@@ -315,7 +312,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let count = self.count_lifted(policy, since);
         for node in self.last_banned_by(policy, since) {
-            self.forget_last_ban(node, effects);
+            self.forget_last_ban(node);
         }
 
         let affected = self.affected_by_policy(policy, since);
@@ -326,7 +323,7 @@ impl State {
             } else {
                 self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, effects);
             }
-            self.clear_memory_of(policy, *node, effects);
+            self.clear_memory_of(policy, *node);
         }
 
         let all = affected.len();
@@ -341,10 +338,10 @@ impl State {
     }
 
     /// Clears a member's row in each memory that a ban policy may have written to.
-    fn clear_memory_of(&mut self, policy: Digest, node: NodeId, effects: &mut Effects) {
+    fn clear_memory_of(&mut self, policy: Digest, node: NodeId) {
         let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
         for place in self.lifted_places(policy) {
-            self.slot_mut(Slot::Ban).clear_row(Slot::Ban, place, number, effects);
+            self.policies.clear_memory(Slot::Ban, place, number);
         }
     }
 
@@ -375,7 +372,7 @@ impl State {
         effects: &mut Effects,
     ) {
         let Some(member) = self.members.get_mut(&node) else { return };
-        let from = member.recorded_standing(self.meta.level);
+        let from = member.recorded_standing(self.settings.level);
         let hot = &mut member.hot;
         let is_same = hot.standing == to && hot.until == until;
 
@@ -394,7 +391,6 @@ impl State {
         if !to.is_excluded() {
             hot.excluded_at = RoundId(0);
         }
-        effects.store_hot(member.profile.number);
 
         if !is_same {
             member.hot.serves_ban = false;
@@ -403,14 +399,13 @@ impl State {
             member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
             member.profile.decided_by = None;
             if from.is_excluded() || to.is_excluded() {
-                member.note_restriction_change(self.meta.level, decision.now_ms);
+                member.note_restriction_change(self.settings.level, decision.now_ms);
             }
 
-            effects.store_profile(node, member);
             effects.add_move(Move {
                 index: LogIndex(0),
                 node,
-                round: self.meta.settled,
+                round: self.rounds.settled,
                 now_ms: decision.now_ms,
                 from,
                 to,
@@ -418,7 +413,7 @@ impl State {
                 until: if until > RoundId(0) { Some(until) } else { None },
                 reason: decision.reason.to_string(),
                 by: MoveCause::Operator(decision.by),
-                interval_ms: self.meta.interval_of_move(until),
+                interval_ms: length::interval_of_move(until, self.settings.level, &self.settings.active),
             });
         }
     }

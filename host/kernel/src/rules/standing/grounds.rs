@@ -6,7 +6,7 @@
 use crate::model::policies::Slot;
 use crate::model::rounds::PartialReport;
 use crate::model::standing::{BanRecord, Grounds, Hits};
-use crate::{Effects, Feature, NodeId, RoundRecord, RowWrite, Seat, Settle, SlotRecord, Standing, State};
+use crate::{Effects, Feature, NodeId, RoundRecord, Seat, Settle, SlotRecord, Standing, State};
 
 impl Settle {
     /// The seats and keys of the supers that reported. Another super may have the seat by now.
@@ -32,19 +32,18 @@ impl State {
 
         let mut hits = Hits::default();
         let mut bans = Vec::new();
-        for write in &effects.writes {
-            let RowWrite::Move(moved) = write else { continue };
+        for moved in effects.moves() {
             hits.count(moved);
             if moved.to == Standing::Banned {
-                bans.push((**moved).clone());
+                bans.push(moved.clone());
             }
         }
 
         let others = Hits { banned: hits.banned.saturating_sub(1), ..hits };
-        let seats = self.meta.seats.iter().chain(&self.meta.removed_seats);
+        let seats = self.group.seats.iter().chain(&self.group.removed_seats);
         let observers: Vec<_> = seats.map(|row| (row.seat, row.holder.node)).collect();
         for moved in bans {
-            let position = self.queue.binary_search(&moved.node).ok();
+            let position = self.members.queue.binary_search(&moved.node).ok();
             let mut grounds = settle.zip(position).map(|(settle, at)| Grounds::of(settle, at, &observers));
             if let Some(checks) = grounds.as_mut().and_then(|grounds| grounds.checks.as_mut()) {
                 let reasons = match self.active(Slot::Check) {
@@ -55,7 +54,7 @@ impl State {
             }
 
             let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();
-            effects.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
+            effects.add_ban(BanRecord { moved, last_up, others, grounds });
         }
     }
 }

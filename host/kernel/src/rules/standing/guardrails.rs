@@ -145,8 +145,9 @@ mod tests {
         columns.points.fill(0);
         columns.points[0] = points;
 
-        let index = crate::LogIndex(world.state.meta.applied.0 + 1);
-        let writes = world.state.clone().apply_in(Mode::Stored, index, &Command::Settle(settle.into())).writes;
+        let index = crate::LogIndex(world.state.group.applied.0 + 1);
+        let writes =
+            world.state.clone().execute(Effects::new(index, Mode::Stored), &Command::Settle(settle.into())).writes;
         writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 == points))
     }
 
@@ -160,7 +161,8 @@ mod tests {
             world.settle(&SimulatedRound::default());
             world.stage("all", true).reply.unwrap();
 
-            world.state.queue = world.state.queue.iter().copied().filter(|key| *key != node("C")).collect();
+            world.state.members.for_test().queue =
+                world.state.members.queue.iter().copied().filter(|key| *key != node("C")).collect();
             world.state.forget_member(node("C"), &mut Effects::default());
             assert!(may_pay(&world, limit) && !may_pay(&world, limit + 1));
             assert_eq!(world.state.call_settings().points_member * 2, limit.unsigned_abs());

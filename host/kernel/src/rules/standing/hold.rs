@@ -16,8 +16,8 @@ use crate::model::members::{Absence, Member};
 use crate::model::policies::Slot;
 use crate::model::rounds::Presence;
 use crate::{
-    ChangeSubject, Decision, Effects, Feature, FeatureLevel, Meta, NodeId, PolicyStep, Rejection, Reply, RoundId,
-    RowWrite, Standing, State,
+    ChangeSubject, Decision, Effects, Feature, FeatureLevel, NodeId, PolicyStep, Rejection, Reply, RoundId, Standing,
+    State,
 };
 
 mod legacy;
@@ -33,8 +33,8 @@ pub(crate) struct ExclusionWindow {
 }
 
 impl ExclusionWindow {
-    pub(crate) const fn new(round: RoundId, meta: &Meta, accepted: RoundId) -> Self {
-        Self { round, moves_rounds: meta.settings.moves_rounds, accepted, level: meta.level }
+    pub(crate) fn new(round: RoundId, state: &State, accepted: RoundId) -> Self {
+        Self { round, moves_rounds: state.settings.active.moves_rounds, accepted, level: state.settings.level }
     }
 
     /// Whether a member's last exclusion uses the limit.
@@ -92,7 +92,7 @@ impl State {
     }
 
     /// Stops holding the members that have left. Returns the number of held members outside of the queue.
-    pub(crate) fn release_departed_members(&mut self, effects: &mut Effects) -> usize {
+    pub(crate) fn release_departed_members(&mut self) -> usize {
         if !self.slot(Slot::Ban).row.has_held_moves {
             return 0;
         }
@@ -103,7 +103,6 @@ impl State {
         for node in departed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.hot.is_held = false;
-            effects.store_hot(member.profile.number);
         }
 
         self.members.values().filter(|member| member.hot.is_held && !member.hot.queue_state.is_queued()).count()
@@ -112,7 +111,7 @@ impl State {
     /// A follower's restart, a restore and an outage of the supers take members out of the queue too, but must not end a hold.
     fn has_departed(&self, node: &NodeId, member: &Member) -> bool {
         let hot = &member.hot;
-        let has_stayed_away = self.meta.settled.since(hot.left_at) >= self.meta.settings.grace_rounds;
+        let has_stayed_away = self.rounds.settled.since(hot.left_at) >= self.settings.active.grace_rounds;
         let has_left = hot.queue_state.is_out() && has_stayed_away && hot.absence != Absence::RemovedBySupers;
         has_left || !self.may_return(node, member)
     }
@@ -127,13 +126,13 @@ impl State {
     ) -> Result<Reply, Rejection> {
         if slot != Slot::Ban {
             let what = format!("the slot: no moves of the {slot} policy are held; use `ban`");
-            return Err(Rejection::Malformed { what });
+            return Err(Rejection::malformed(what));
         }
 
-        let settled = self.meta.settled;
-        let span = self.meta.settings.moves_rounds;
+        let settled = self.rounds.settled;
+        let span = self.settings.active.moves_rounds;
         let ignores_repeats = self.has(Feature::IdempotentOperations);
-        let row = &mut self.slot_mut(slot).row;
+        let row = &self.slot(slot).row;
         // A repeated request would also accept the moves since the first one, and so double the limit.
         let was_accepted = row.moves_accepted > RoundId(0) && settled.since(row.moves_accepted) < span;
         if ignores_repeats && was_accepted && !row.has_held_moves {
@@ -141,9 +140,8 @@ impl State {
         }
 
         let from = if row.has_held_moves { "held".into() } else { String::new() };
-        row.moves_accepted = settled;
-        self.end_hold(effects);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(self.slot(slot).row.clone())));
+        self.policies.accept_moves(slot, settled);
+        self.end_hold();
         decision.log_change(
             ChangeSubject::Policy(slot, PolicyStep::MovesAccepted),
             from,

@@ -7,7 +7,7 @@
 
 use crate::base::limits::{CLOCK_AGREES_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
 use crate::model::time::{AdjustTime, ClockOffsets, offset_ms};
-use crate::{Feature, LogIndex, Meta, RoundId};
+use crate::{Feature, LogIndex, RoundId, State};
 
 /// A super that has not compared the clocks for this long is no longer the leader, µs.
 const COMPARISON_VALID_US: u64 = 10_000_000;
@@ -57,8 +57,12 @@ pub struct StateTime {
 }
 
 impl StateTime {
-    pub fn of(meta: &Meta) -> Self {
-        Self { stamp_ms: meta.stamp_ms, changed_at: meta.time_changed_at(), settled: meta.settled }
+    pub fn of(state: &State) -> Self {
+        Self {
+            stamp_ms: state.clock.stamp_ms,
+            changed_at: state.clock.time_changed_at(),
+            settled: state.rounds.settled,
+        }
     }
 }
 
@@ -159,8 +163,8 @@ impl Clock {
 
     /// Compares the clocks of the voting supers with the cluster's time, and follows their majority. `clock_ms` is the
     /// leader's clock, and `others` has one reading for each other voter. Returns the command to propose, if any.
-    pub fn compare(&mut self, meta: &Meta, clock_ms: u64, others: &[Reading], now_us: u64) -> Option<AdjustTime> {
-        self.observe(StateTime::of(meta), now_us);
+    pub fn compare(&mut self, state: &State, clock_ms: u64, others: &[Reading], now_us: u64) -> Option<AdjustTime> {
+        self.observe(StateTime::of(state), now_us);
         let now_ms = self.elapsed_to(now_us).max(self.last_ms());
 
         let read = |reading: &Reading| match reading {
@@ -179,8 +183,8 @@ impl Clock {
         self.compared_us = Some(now_us);
         self.catching_up = None;
 
-        let has_corrections = meta.level.has(Feature::TimeCorrections);
-        let unconfirmed_ms = meta.stamp_ms.saturating_sub(meta.confirmed_ms());
+        let has_corrections = state.settings.level.has(Feature::TimeCorrections);
+        let unconfirmed_ms = state.clock.stamp_ms.saturating_sub(state.clock.confirmed_ms());
         let may_return = unconfirmed_ms > 0 && offset.unsigned_abs() <= unconfirmed_ms.saturating_add(CLOCK_OFF_MS);
         let is_followed = offset > 0 || !is_off(offset) || may_return;
         let jump_ms = if is_followed && is_off(offset) && has_corrections { offset } else { 0 };
@@ -197,8 +201,8 @@ impl Clock {
         }
         let clocks = ClockOffsets { majority_ms: if is_followed { None } else { Some(offset) }, differing_ms };
 
-        let is_due = has_corrections && (jump_ms != 0 || !clocks.is_stored_in(meta));
-        if is_due { Some(AdjustTime { now_ms, after: meta.time_changed_at(), jump_ms, clocks }) } else { None }
+        let is_due = has_corrections && (jump_ms != 0 || !clocks.is_stored_in(state));
+        if is_due { Some(AdjustTime { now_ms, after: state.clock.time_changed_at(), jump_ms, clocks }) } else { None }
     }
 
     /// Runs the time at half speed if the majority is behind, at `behind_ms`, and has not been set for a while.
@@ -232,12 +236,12 @@ impl Clock {
 
 impl ClockOffsets {
     /// Whether the state has these offsets, apart from the noise of readings.
-    fn is_stored_in(&self, meta: &Meta) -> bool {
+    fn is_stored_in(&self, state: &State) -> bool {
         let are_close = |new: &[i64], old: &[i64]| {
             new.len() == old.len() && new.iter().zip(old).all(|(new, old)| new.abs_diff(*old) <= CLOCK_AGREES_MS)
         };
-        are_close(self.majority_ms.as_slice(), meta.majority_offset_ms().as_slice())
-            && are_close(&self.differing_ms, meta.clock_offsets_ms())
+        are_close(self.majority_ms.as_slice(), state.clock.majority_offset_ms().as_slice())
+            && are_close(&self.differing_ms, state.clock.clock_offsets_ms())
     }
 }
 

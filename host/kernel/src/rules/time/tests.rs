@@ -43,8 +43,8 @@ impl Cluster {
         cluster
     }
 
-    fn meta(&self) -> &Meta {
-        &self.world.state.meta
+    fn meta(&self) -> Meta {
+        self.world.state.meta()
     }
 
     fn now_us(&self) -> u64 {
@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     fn observe(&mut self) {
-        self.clock.observe(StateTime::of(&self.world.state.meta), self.now_us());
+        self.clock.observe(StateTime::of(&self.world.state), self.now_us());
     }
 
     /// One round. The first clock is the leader's.
@@ -76,7 +76,7 @@ impl Cluster {
         let clock_ms = self.at(own);
         let others = others(self);
         let now_us = self.now_us();
-        if let Some(adjust) = self.clock.compare(&self.world.state.meta, clock_ms, &others, now_us) {
+        if let Some(adjust) = self.clock.compare(&self.world.state, clock_ms, &others, now_us) {
             self.world.apply(Command::AdjustTime(adjust)).reply.unwrap();
             self.observe();
         }
@@ -132,7 +132,7 @@ fn a_leader_with_a_wrong_clock_does_not_move_the_time_even_at_a_start() {
             assert_eq!(first.now_ms, cluster.meta().stamp_ms, "before the comparison");
 
             cluster.run(2 * ROUND, &[wrong, 0, 0]);
-            assert_eq!((cluster.error_ms(), cluster.meta().clock_offsets_ms()), (0, &[][..]), "{wrong}");
+            assert_eq!((cluster.error_ms(), cluster.world.state.clock.clock_offsets_ms()), (0, &[][..]), "{wrong}");
             let off_ms = cluster.clock.stamp(cluster.at(wrong), cluster.now_us()).off_ms;
             assert_eq!(off_ms, Some(wrong).filter(|ms| ms.abs() >= HOUR));
             assert_eq!(cluster.meta().time.is_some(), level == FeatureLevel::NEWEST);
@@ -166,7 +166,7 @@ fn the_time_follows_a_corrected_clock_forward_at_once() {
     cluster.declare(MINUTE, 30 * MINUTE).unwrap();
     cluster.run(2 * MINUTE, &[0]);
     assert_eq!((cluster.error_ms(), cluster.is_excused), (0, true));
-    assert_eq!(cluster.meta().large_jump_ms(), Some(HOUR));
+    assert_eq!(cluster.world.state.clock.large_jump_ms(), Some(HOUR));
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn a_round_is_decided_again_after_a_jump_but_not_after_other_corrections() {
     let mut settle_after = |jump_ms, differing_ms| {
         let settle = cluster.world.settlement(&SimulatedRound::default());
         let now_ms = settle.now_ms;
-        let after = cluster.meta().time_changed_at();
+        let after = cluster.world.state.clock.time_changed_at();
         let clocks = ClockOffsets { majority_ms: None, differing_ms };
         cluster.world.apply(Command::AdjustTime(AdjustTime { now_ms, after, jump_ms, clocks })).reply.unwrap();
         cluster.world.now_ms = cluster.meta().stamp_ms;
@@ -249,18 +249,18 @@ fn a_jump_is_confirmed_after_a_day_of_running_time() {
     cluster.run(ROUND, &[HOUR]);
     let stamp_ms = cluster.meta().stamp_ms;
     cluster.run(ROUND, &[3 * DAY]);
-    assert_eq!(cluster.meta().confirmed_ms(), cluster.true_ms, "the second jump does not age the first");
+    assert_eq!(cluster.world.state.clock.confirmed_ms(), cluster.true_ms, "the second jump does not age the first");
 
     cluster.world.state.advance_time(stamp_ms + (4 * DAY - HOUR) as u64);
-    assert_eq!(cluster.meta().jumps().len(), 1);
+    assert_eq!(cluster.world.state.clock.jumps().len(), 1);
     cluster.world.state.advance_time(cluster.meta().stamp_ms + ROUND as u64);
-    assert_eq!(cluster.meta().confirmed_ms(), cluster.meta().stamp_ms);
+    assert_eq!(cluster.world.state.clock.confirmed_ms(), cluster.meta().stamp_ms);
 }
 
 #[test]
 fn a_confirmed_time_slows_down_for_clocks_that_stay_behind() {
     let mut cluster = Cluster::confirmed_ahead(3 * MINUTE);
-    assert_eq!(cluster.meta().majority_offset_ms(), Some(-3 * MINUTE));
+    assert_eq!(cluster.world.state.clock.majority_offset_ms(), Some(-3 * MINUTE));
     cluster.declare(MINUTE, MINUTE).unwrap();
     cluster.run(MINUTE + ROUND, &[0]);
     assert!(cluster.is_excused, "by the clock");
@@ -270,7 +270,7 @@ fn a_confirmed_time_slows_down_for_clocks_that_stay_behind() {
     cluster.run(2 * MINUTE, &[0]);
     assert_eq!(cluster.error_ms(), 2 * MINUTE);
     cluster.run(4 * MINUTE, &[0]);
-    assert_eq!((cluster.error_ms(), cluster.meta().majority_offset_ms()), (0, None));
+    assert_eq!((cluster.error_ms(), cluster.world.state.clock.majority_offset_ms()), (0, None));
 }
 
 #[test]
@@ -294,9 +294,9 @@ fn an_operator_rewinds_the_time_to_the_clocks() {
         cluster.world.state.permits(0).map(|permit| permit.expires_ms).collect::<Vec<_>>(),
         [cluster.at(MINUTE)]
     );
-    assert_eq!(cluster.meta().ordered_ms(wrong_index, wrong_ms), cluster.true_ms);
+    assert_eq!(cluster.world.state.clock.ordered_ms(wrong_index, wrong_ms), cluster.true_ms);
     assert!(cluster.meta().calendar.as_ref().unwrap().hour < cluster.at(DAY) / HOUR as u64);
-    assert_eq!(cluster.meta().large_jump_ms(), None, "the operator needs no alert");
+    assert_eq!(cluster.world.state.clock.large_jump_ms(), None, "the operator needs no alert");
 
     // Commands that were in flight do not bring the wrong time back.
     assert!(matches!(
@@ -305,7 +305,7 @@ fn an_operator_rewinds_the_time_to_the_clocks() {
     ));
     cluster.world.apply(Command::Leave(Leave { node: node("A"), now_ms: wrong_ms })).reply.unwrap();
     cluster.run(2 * MINUTE, &[0]);
-    assert_eq!((cluster.error_ms(), cluster.meta().majority_offset_ms()), (0, None));
+    assert_eq!((cluster.error_ms(), cluster.world.state.clock.majority_offset_ms()), (0, None));
 }
 
 #[test]
@@ -335,13 +335,13 @@ proptest! {
                 cluster.restart(0);
             }
             cluster.run(ROUND, &[days * DAY]);
-            let meta = cluster.meta();
-            prop_assert!(confirmed_ms <= meta.confirmed_ms() && meta.jumps().len() <= UNCONFIRMED_JUMPS);
-            confirmed_ms = meta.confirmed_ms();
-            rounds.push((meta.applied, meta.settled_ms));
+            let clock = &cluster.world.state.clock;
+            prop_assert!(confirmed_ms <= clock.confirmed_ms() && clock.jumps().len() <= UNCONFIRMED_JUMPS);
+            confirmed_ms = clock.confirmed_ms();
+            rounds.push((cluster.meta().applied, cluster.meta().settled_ms));
         }
 
         prop_assert_eq!(cluster.error_ms(), 0);
-        prop_assert!(rounds.iter().map(|(index, ms)| cluster.meta().ordered_ms(*index, *ms)).is_sorted());
+        prop_assert!(rounds.iter().map(|(index, ms)| cluster.world.state.clock.ordered_ms(*index, *ms)).is_sorted());
     }
 }

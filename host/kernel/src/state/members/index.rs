@@ -10,7 +10,7 @@ use crate::base::shared::Shared;
 use crate::model::checks::Host;
 use crate::model::members::{Locator, Member, Profile};
 use crate::model::rounds::Presence;
-use crate::{NodeId, RowWrite, State};
+use crate::{NodeId, State};
 
 const LOWEST: NodeId = NodeId([0; 32]);
 const HIGHEST: NodeId = NodeId([u8::MAX; 32]);
@@ -63,17 +63,14 @@ impl<V: Clone + Ord> Index<V> {
 }
 
 impl MemberIndex {
-    /// Follows a row. If the row hands a member from one owner to another, returns both.
-    pub(crate) fn update(&mut self, row: &RowWrite) -> Option<(NodeId, NodeId)> {
-        let RowWrite::Profile(node, profile) = row else { return None };
-        let profile = profile.as_deref();
-
+    /// Follows a profile; `None` = deleted. If it hands a member from one owner to another, returns both.
+    pub(crate) fn update(&mut self, node: NodeId, profile: Option<&Profile>) -> Option<(NodeId, NodeId)> {
         let name = profile.map(|profile| profile.name.as_str()).filter(|name| !name.is_empty());
-        self.names.set(*node, name.map(Arc::from));
-        self.places.set(*node, profile.and_then(place_of));
+        self.names.set(node, name.map(Arc::from));
+        self.places.set(node, profile.and_then(place_of));
 
         let owner = profile.and_then(|profile| Some(profile.owner.as_ref()?.key.as_ref()?.key));
-        self.owners.set(*node, owner).zip(owner)
+        self.owners.set(node, owner).zip(owner)
     }
 }
 
@@ -90,12 +87,12 @@ fn place_of(profile: &Profile) -> Option<Arc<str>> {
 impl State {
     /// The members with this owner key, in order of key.
     pub fn owned_by(&self, owner: NodeId) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.rows_of(self.member_index.owners.with(owner))
+        self.rows_of(self.members.index.owners.with(owner))
     }
 
     /// The members with this display name, in order of key. The empty name has none.
     pub fn named(&self, name: &str) -> impl Iterator<Item = &NodeId> + use<'_> {
-        self.member_index.names.with(name.into())
+        self.members.index.names.with(name.into())
     }
 
     /// Another follower with the name and the IP address of this one, which was up in the last round while this one was
@@ -124,7 +121,7 @@ impl State {
 
     /// The members that have a place, in order of key.
     pub(crate) fn at_place(&self, place: &str) -> Vec<(&NodeId, &Member)> {
-        self.rows_of(self.member_index.places.with(place.into())).collect()
+        self.rows_of(self.members.index.places.with(place.into())).collect()
     }
 
     /// The members whose endpoint has this host, in order of key.
@@ -137,7 +134,7 @@ impl State {
         // A port or a path follows the host.
         for separator in [':', '/'] {
             let prefix: Arc<str> = format!("{host}{separator}").into();
-            let later = self.member_index.places.pairs.range((Arc::clone(&prefix), LOWEST)..);
+            let later = self.members.index.places.pairs.range((Arc::clone(&prefix), LOWEST)..);
             let nodes = later.take_while(move |(place, _)| place.starts_with(&*prefix)).map(|(_, node)| node);
             found.extend(self.rows_of(nodes));
         }

@@ -9,7 +9,7 @@ use crate::{Digest, LogIndex, Rejection, State};
 impl State {
     /// The approvers; `None` if policies need no approval.
     pub fn approvers(&self) -> Option<&Approvers> {
-        self.meta.approvers.as_ref().filter(|approvers| approvers.threshold > 0)
+        self.approvals.approvers.as_ref().filter(|approvers| approvers.threshold > 0)
     }
 
     /// Checks that a policy may become active.
@@ -20,7 +20,7 @@ impl State {
 
     /// The requests that are open at a time, oldest first.
     pub fn change_requests(&self, now_ms: u64) -> impl Iterator<Item = &ChangeRequest> {
-        self.meta.change_requests.iter().flatten().filter(move |request| now_ms < request.expires_ms)
+        self.approvals.requests.iter().flatten().filter(move |request| now_ms < request.expires_ms)
     }
 
     pub(crate) fn attachment_of(&self, request: &ChangeRequest) -> Option<&Attachment> {

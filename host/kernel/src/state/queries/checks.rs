@@ -9,7 +9,7 @@ use crate::{Feature, Standing, State};
 impl State {
     /// The mode of the round after the last settled one. A single super can have the setting before it has feature level 5.
     pub fn check_mode(&self) -> CheckMode {
-        if self.has(Feature::Checks) { self.meta.settings.check_mode() } else { CheckMode::Off }
+        if self.has(Feature::Checks) { self.settings.active.check_mode() } else { CheckMode::Off }
     }
 
     /// The spot check that decides a member's place in the pool.
@@ -49,6 +49,6 @@ impl State {
         if !member.is_listed() {
             return member.keeps_place() && member.has_answered();
         }
-        self.numbers.get(&member.profile.number).is_some_and(|node| self.may_return(node, member))
+        self.members.numbers.get(&member.profile.number).is_some_and(|node| self.may_return(node, member))
     }
 }

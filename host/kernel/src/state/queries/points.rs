@@ -19,7 +19,7 @@ impl State {
         LedgerLine {
             index: LogIndex(0),
             part: 0,
-            round: self.meta.settled,
+            round: self.rounds.settled,
             kind,
             from,
             to,
@@ -30,20 +30,27 @@ impl State {
         }
     }
 
+    /// The sum of all accounts: zero, always.
+    pub fn sum(&self) -> i128 {
+        let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
+        let wallets: i128 = self.ledger.wallets.values().map(|w| i128::from(w.balance.0)).sum();
+        i128::from(self.ledger.treasury.0) + earned + wallets + i128::from(self.paid_points().0)
+    }
+
     /// The balance of [`Account::Paid`].
     pub fn paid_points(&self) -> Points {
         let add = |sum: Points, payout: &Payout| sum.plus(payout.net_share().points);
-        self.payouts.values().fold(Points::ZERO, add)
+        self.ledger.payouts.values().fold(Points::ZERO, add)
     }
 
     /// Whether the operator has closed a payout, or chosen a form of addresses for them.
     pub fn makes_payouts(&self) -> bool {
-        !self.payouts.is_empty() || self.needs_ethereum()
+        !self.ledger.payouts.is_empty() || self.needs_ethereum()
     }
 
     /// Whether payout addresses must be those of Ethereum.
     pub fn needs_ethereum(&self) -> bool {
-        self.has(Feature::PayoutAddressSettings) && self.meta.settings.payout_addresses == 1
+        self.has(Feature::PayoutAddressSettings) && self.settings.active.payout_addresses == 1
     }
 
     /// The address of a member, unless it was set before the network required another form.
@@ -59,10 +66,10 @@ impl State {
     }
 
     pub(crate) fn payout_wait(&self) -> PayoutWait {
-        let settings = &self.meta.settings;
-        let last = self.payouts.values().next_back();
+        let settings = &self.settings.active;
+        let last = self.ledger.payouts.values().next_back();
         PayoutWait {
-            level: self.meta.level,
+            level: self.settings.level,
             last_payout: last.map_or(RoundId(0), |payout| payout.round),
             least_payable: last.map_or(Points::ZERO, |payout| {
                 self.least_payable(payout.price.as_ref(), payout.paid.points.plus(payout.below_minimum.points))
@@ -83,14 +90,14 @@ impl State {
 
     /// The points in the wallet of a key.
     pub fn wallet_balance(&self, key: &NodeId) -> Points {
-        self.wallets.get(key).map_or(Points::ZERO, |wallet| wallet.balance)
+        self.ledger.wallets.get(key).map_or(Points::ZERO, |wallet| wallet.balance)
     }
 
     /// Whether the owner has retired this key, even if its member is removed.
     pub fn is_retired(&self, node: &NodeId) -> bool {
         match self.members.get(node) {
             Some(member) => member.retirement().is_some(),
-            None => self.wallets.get(node).is_some_and(|wallet| wallet.retired_ms.is_some()),
+            None => self.ledger.wallets.get(node).is_some_and(|wallet| wallet.retired_ms.is_some()),
         }
     }
 }

@@ -1,9 +1,13 @@
 //! The active policy of a slot.
 
-use crate::model::policies::{Layout, PolicyRow, Slot};
+use crate::model::policies::{Layout, PolicyRow, Slot, SlotState};
 use crate::{Digest, State};
 
 impl State {
+    pub fn slot(&self, slot: Slot) -> &SlotState {
+        self.policies.slot(slot)
+    }
+
     /// The policy that decides the round after the last settled one.
     pub fn active(&self, slot: Slot) -> Option<(Digest, &PolicyRow)> {
         let digest = self.slot(slot).row.active?;

@@ -8,13 +8,13 @@ impl State {
     /// The ancestors to send to a node that names `cluster`; empty for another id. The node's incarnation may be younger
     /// than the backup, so only the node can find out whether both have an ancestor in common.
     pub fn ancestors_for(&self, cluster: &str) -> Vec<Genesis> {
-        let named = cluster.parse::<ClusterId>().ok().filter(|named| named.id == self.meta.cluster.id);
+        let named = cluster.parse::<ClusterId>().ok().filter(|named| named.id == self.group.cluster.id);
         named.map_or_else(Vec::new, |_| self.ancestors().to_vec())
     }
 
     /// Genesis of each earlier incarnation of this cluster, the latest last.
     pub fn ancestors(&self) -> &[Genesis] {
-        self.meta.restored.as_ref().map_or(&[], |restored| &restored.ancestors)
+        self.restores.history.as_ref().map_or(&[], |restored| &restored.ancestors)
     }
 
     pub(crate) fn check_hold(&self) -> Result<(), PayoutError> {
@@ -40,7 +40,7 @@ impl State {
 
     /// The reports of validators that no admin has confirmed.
     pub fn missing_rounds(&self) -> impl Iterator<Item = &MissingRounds> {
-        self.meta.missing_rounds.iter().flatten().filter(|missing| !missing.is_confirmed)
+        self.restores.missing_rounds.iter().flatten().filter(|missing| !missing.is_confirmed)
     }
 
     pub(crate) fn check_confirmable(&self) -> Result<(), Rejection> {
@@ -49,6 +49,6 @@ impl State {
 
     /// The report of the last restore, until an admin confirms it.
     pub fn unconfirmed_restore(&self) -> Option<&RestoreReport> {
-        self.meta.restored.as_ref()?.report.as_ref()
+        self.restores.history.as_ref()?.report.as_ref()
     }
 }

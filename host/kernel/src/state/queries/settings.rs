@@ -7,7 +7,7 @@ use crate::{Feature, Rejection, Settings, State};
 impl State {
     /// Whether the cluster has reached the level of a feature.
     pub fn has(&self, feature: Feature) -> bool {
-        self.meta.level.has(feature)
+        self.settings.level.has(feature)
     }
 
     /// Refuses a request that needs a feature which does not apply yet.
@@ -15,13 +15,13 @@ impl State {
         if self.has(feature) {
             return Ok(());
         }
-        Err(Rejection::Malformed { what: format!("the request: it needs feature level {}", feature.level()) })
+        Err(Rejection::malformed(format!("the request: it needs feature level {}", feature.level())))
     }
 
     /// The settings as they will be once all changes apply.
     pub fn latest_settings(&self) -> Settings {
-        let mut latest = self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).clone();
-        if let Some((_, versions)) = &self.meta.versions_next {
+        let mut latest = self.settings.next.as_ref().map_or(&self.settings.active, |(_, next)| next).clone();
+        if let Some((_, versions)) = &self.settings.versions_next {
             latest.accept_versions = versions.clone();
         }
         latest
@@ -30,7 +30,7 @@ impl State {
     /// The names for which the report of the next round has a column.
     pub fn reading_names(&self) -> &ReadingNames {
         static NONE: ReadingNames = ReadingNames(Vec::new());
-        if self.has(Feature::Readings) { &self.meta.settings.reading_names } else { &NONE }
+        if self.has(Feature::Readings) { &self.settings.active.reading_names } else { &NONE }
     }
 
     /// The readings that a policy requests, and that `readings.names` lacks once all its changes apply.

@@ -64,7 +64,7 @@ fn describe_key(key: &NodeId, status: &KeyStatus, wanted_status: Option<&str>, s
 }
 
 fn list_keys(state: &Cluster, wanted_status: Option<&str>, seek: Option<Seek<NodeId>>, limit: usize) -> Keys {
-    let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
+    let (keys, links) = filtered_page_of_map(&*state.ledger.wallets, seek, limit, |key, wallet| {
         describe_key(key, wallet.status.as_deref()?, wanted_status, state)
     });
     Keys { keys, links }

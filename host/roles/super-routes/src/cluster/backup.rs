@@ -76,7 +76,7 @@ pub async fn report(
     JsonBody(body): JsonBody<StoredBackup>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let now_ms = app.part.group.now_ms();
-    let (cluster, age_ms) = app.peek(move |state| (state.meta.cluster.clone(), state.backup_age_ms(now_ms))).await?;
+    let (cluster, age_ms) = app.peek(move |state| (state.group.cluster.clone(), state.backup_age_ms(now_ms))).await?;
     if body.cluster != cluster.to_string() {
         let problem = Problem::new(Code::WrongCluster, format!("the backup is not of the cluster {cluster}"));
         return Err(problem.hint("make a new backup"));

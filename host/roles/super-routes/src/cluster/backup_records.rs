@@ -45,7 +45,7 @@ pub async fn backup_records(
         .ok_or_else(|| Problem::new(Code::BadQuery, "records: expected GENESIS:FIRST-LAST, separated by commas"))?;
 
     let (cluster, validator) =
-        app.peek(move |state| (state.meta.cluster.clone(), state.validators.get(&node).cloned())).await?;
+        app.peek(move |state| (state.group.cluster.clone(), state.records.validators.get(&node).cloned())).await?;
     let validator = validator.ok_or_else(|| Problem::of(Code::UnknownValidator))?;
     let address = config::parse_address(&validator.address).map_err(|_| no_records("its address is invalid"))?;
     let address = PeerAddress { key: Some(node), ..address };

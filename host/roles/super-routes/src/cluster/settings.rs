@@ -36,9 +36,9 @@ pub async fn settings(
 
 /// If a quorum is set, the one in use also depends on the number of validators.
 fn etag(state: &Cluster) -> Tag {
-    match state.meta.settings.quorum {
+    match state.settings.active.quorum {
         0 => state.settings_tag().into(),
-        _ => Tag::with_variant(state.settings_tag(), state.validators.set.len() as u64),
+        _ => Tag::with_variant(state.settings_tag(), state.records.validators.set.len() as u64),
     }
 }
 
@@ -125,7 +125,10 @@ fn preview_changes(state: &Cluster, changes: &[SettingChange]) -> Result<Setting
 
     let starts_enforcing = current.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
     let note = (starts_enforcing && warnings.is_empty()).then(|| {
-        format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
+        format!(
+            "0 of {} nodes would no longer be up: all that are up passed their last check.",
+            state.members.queue.len()
+        )
     });
 
     let mut in_use = ValueInUse::all_of(&next, state);

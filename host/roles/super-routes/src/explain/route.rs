@@ -67,7 +67,7 @@ pub async fn explain(
     };
 
     let work = app.capacity.explanations.run(app.capacity_timeout(), move || {
-        let (applied, node) = group.read(|state| (state.meta.applied, state.latest_key(&node)));
+        let (applied, node) = group.read(|state| (state.group.applied, state.latest_key(&node)));
         let outlook = outlook_of(&group, &store, &policies, OUTLOOK_MS, &node).unwrap_or_default();
         let observation = group.read(|state| observations.with_service(&node, state));
 

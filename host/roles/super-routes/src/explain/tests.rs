@@ -106,8 +106,8 @@ impl Run {
         self.store.commit(&entries, &writes).unwrap();
 
         let warnings = self.cluster.warnings(AHEAD);
-        let sample = self.random.index(before.queue.len());
-        for (at, node) in before.queue.iter().enumerate() {
+        let sample = self.random.index(before.members.queue.len());
+        for (at, node) in before.members.queue.iter().enumerate() {
             let is_ordinary = |state: &State| {
                 let hot = &state.members[node].hot;
                 (hot.standing, hot.presence, hot.queue_state) == (Standing::Good, Presence::Up, QueueState::Queued)
@@ -143,7 +143,7 @@ impl Run {
             state,
             &self.store,
             *node,
-            Some(state.meta.settled),
+            Some(state.rounds.settled),
             &outlook,
             observation,
             super::Reader {
@@ -220,13 +220,13 @@ impl Run {
     }
 
     fn check_standing(&mut self, text: &str, before: &State, settle: &Settle, at: usize) {
-        let node = &before.queue[at];
+        let node = &before.members.queue[at];
         let state = self.cluster.state.clone();
         let old = &before.members[node];
         let new = &state.members[node].hot;
         let is_suspect = settle.report.guard_result.is_suspect();
         self.expect(text, "could not be trusted", is_suspect);
-        self.expect(text, "rounds were suspect", state.meta.suspect_rounds > 1);
+        self.expect(text, "rounds were suspect", state.rounds.suspect_rounds > 1);
         self.expect(text, "The standing changed automatically", old.hot.standing != new.standing);
         self.expect(text, "holds this move for an operator", new.held_at == settle.round);
 
@@ -245,7 +245,7 @@ impl Run {
         }
 
         let has_restarted =
-            old.profile.returned_at == Some(before.meta.settled) && settle.report.presence(at) == Presence::Down;
+            old.profile.returned_at == Some(before.rounds.settled) && settle.report.presence(at) == Presence::Down;
         let is_judged = old.hot.queue_state == QueueState::Queued && !old.hot.is_overridden && !has_restarted;
         let is_retired = old.retirement().is_some();
         self.expect(text, "because the owner had retired", is_retired);
@@ -269,7 +269,7 @@ impl Run {
     }
 
     fn check_points(&mut self, text: &str, before: &State, settle: &Settle, at: usize) {
-        let node = &before.queue[at];
+        let node = &before.members.queue[at];
         let old = &before.members[node];
         let new = self.cluster.state.members[node].hot.clone();
         let Answer::Columns(columns) = &settle.reward.answer else { panic!("no rewards in {text}") };
@@ -282,7 +282,7 @@ impl Run {
         self.expect(text, "A retired node is not paid", is_retired);
 
         let has_left =
-            old.hot.queue_state == QueueState::Leaving || old.profile.returned_at == Some(before.meta.settled);
+            old.hot.queue_state == QueueState::Leaving || old.profile.returned_at == Some(before.rounds.settled);
         let is_away = !is_retired && has_left && settle.report.presence(at) != Presence::Up;
         self.expect(text, "After a goodbye", is_away);
         self.expect(text, "points were withheld", !is_retired && requested > 0 && points == 0);
@@ -303,7 +303,8 @@ impl Run {
                 let [old, new] = [before, &self.cluster.state].map(|state| state.members[*other].hot.standing);
                 *other != node && new == standing && new.is_worse_than(old)
             };
-            let hit: BTreeSet<String> = before.queue.iter().filter(is_hit).map(|hit| self.cluster.name(hit)).collect();
+            let hit: BTreeSet<String> =
+                before.members.queue.iter().filter(is_hit).map(|hit| self.cluster.name(hit)).collect();
 
             let group =
                 line.split_once(&format!("{} {standing} (", hit.len())).and_then(|(_, rest)| rest.split(')').next());
@@ -346,7 +347,7 @@ impl Run {
         let future = self.future(node);
         let state = &self.cluster.state;
         let is_missing = state.is_missing(&state.members[node]);
-        let is_in_series = state.meta.suspect_rounds > 0;
+        let is_in_series = state.rounds.suspect_rounds > 0;
         let line = |start: &str| text.lines().find(|line| line.starts_with(start)).unwrap_or_default();
         let outlook = line("If it missed every round from now on, it would be");
 
@@ -403,7 +404,8 @@ fn the_table_of_excuses_is_up_to_date() {
     let page = std::fs::read_to_string(path).unwrap();
     let (before, table) = page.split_once(HEAD).unwrap();
     let (_, after) = table.split_once("\n\n").unwrap();
-    let rows = ExcuseKind::ALL.map(|kind| format!("| `{kind}` | {} | {} |", kind.reason(), kind.end()));
+    let rows =
+        ExcuseKind::ALL.map(|kind| format!("| `{kind}` | {} | {} |", kind.reason(), api::sentences::excuse_end(kind)));
     let expected = format!("{before}{HEAD}{}\n\n{after}", rows.join("\n"));
     test_support::assert_snapshot("manual", path.as_ref(), &expected);
 }

@@ -80,13 +80,13 @@ struct Case {
 impl StoredHours {
     /// Takes the hours from the state.
     pub fn of(state: &State) -> Self {
-        let calendar = state.meta.calendar.as_ref();
+        let calendar = state.members.calendar.as_ref();
         let hours = calendar.and_then(|calendar| calendar.hour.checked_sub(calendar.first_forecast_hour?));
         Self {
-            blocks: state.pasts.values().cloned().collect(),
+            blocks: state.members.pasts.values().cloned().collect(),
             forecast_hours: hours.unwrap_or(0).min(KEPT_HOURS) as usize,
             hours_until_forecasts: state.hours_until_forecasts() as usize,
-            prior: Prior::of(&state.meta.settings),
+            prior: Prior::of(&state.settings.active),
         }
     }
 

@@ -5,8 +5,7 @@ use api::request::{BanBody, LiftBody};
 use api::view::{BanView, Banned, Bans, Cause, Changed};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing};
+use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing, State as Cluster};
 use rest::input::{COMPENSATION_BYTES, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::parameters::{DryRunQuery, PreviewBody};
@@ -136,7 +135,7 @@ impl BanRequest {
         }
 
         let member = self.first.and_then(|node| state.members.get(&node));
-        member.map_or(state.meta.settled, |member| member.hot.until)
+        member.map_or(state.rounds.settled, |member| member.hot.until)
     }
 
     fn answer(&self, count: u64, until: RoundId, state: &Cluster) -> Banned {

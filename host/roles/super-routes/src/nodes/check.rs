@@ -55,7 +55,7 @@ fn describe(
 ) -> Result<NodeChecked, Problem> {
     let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
     // A ban or a suspension ends with a settlement, so it lasts at least through the current round.
-    let last_excluded = member.hot.until.max(state.meta.settled.next());
+    let last_excluded = member.hot.until.max(state.rounds.settled.next());
 
     Ok(NodeChecked {
         node: node.into(),

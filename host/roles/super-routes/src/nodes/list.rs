@@ -201,7 +201,7 @@ impl NodesQuery {
             return false;
         }
 
-        let standing = member.map(|member| member.standing_in_force(state.meta.settled).name());
+        let standing = member.map(|member| member.standing_in_force(state.rounds.settled).name());
         let owner = member.and_then(Member::owner_key);
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
         let matches_connection =

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use api::action::ActionKind;
 use api::hint;
 use api::problem::{Code, Problem};
+use api::sentences::Sentence as _;
 use api::view::{Changed, FirstOwnerBody, ListSynced, Lists, SyncListBody};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -151,7 +152,7 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
     warnings.extend(warn_about_zero_weights(&new_rows));
 
     let labels: Vec<_> = new_rows.iter().map(|row| &row.labels).collect();
-    warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| format!("{note}.")));
+    warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| note.sentence() + "."));
     warnings.extend(state.values_lost_by_sync(plan).map(|lost| format!("{lost}.")));
 
     warnings.extend(warn_about_dropped_owners(state, plan));
@@ -164,7 +165,7 @@ fn warn_about_interval(state: &Cluster, new_rows: &[&ListRow]) -> Option<String>
         return None;
     }
 
-    let supers = state.meta.seats.len();
+    let supers = state.group.seats.len();
     Some(format!(
         "These are other people's servers, and each gets {} every {}. For longer rounds: {}.",
         pluralize(&supers, "request", "requests"),

@@ -93,14 +93,14 @@ impl Observations {
             }
         }
 
-        for row in state.validators.set.iter() {
+        for row in state.records.validators.set.iter() {
             others.insert(row.node, self.describe_other(&row.node, Role::Validator, row.name.as_str(), &row.address));
         }
 
         for row in &self.supers {
             others.insert(row.key, self.describe_other(&row.key, Role::Super, row.name.as_str(), &row.address));
         }
-        for row in state.meta.seats.iter().map(|seat| &seat.holder) {
+        for row in state.group.seats.iter().map(|seat| &seat.holder) {
             others.insert(row.node, self.describe_other(&row.node, Role::Super, row.name.as_str(), &row.address));
         }
 
@@ -133,7 +133,7 @@ impl Observations {
 
     /// The seats of the other supers, one bit each.
     fn other_seat_bits(&self, state: &Cluster) -> u8 {
-        let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
+        let others = state.group.seats.iter().filter(|row| row.holder.node != self.own_key);
         others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0))
     }
 
@@ -157,6 +157,6 @@ impl Observations {
 
 /// The accepted protocol versions, if the member's version is not among them.
 pub fn version_mismatch(state: &Cluster, member: &Member) -> Option<String> {
-    let accepted = &state.meta.settings.accept_versions;
+    let accepted = &state.settings.active.accept_versions;
     (member.has_said_hello() && !accepted.accepts(member.profile.version)).then(|| accepted.to_string())
 }

@@ -3,8 +3,7 @@
 use api::problem::Problem;
 use api::sorting::{NodeField, SortValue, parse_sort};
 use api::view::{last_answer_ms, points_of};
-use kernel::NodeId;
-use kernel::State as Cluster;
+use kernel::{NodeId, State as Cluster};
 
 use crate::nodes::list::Row;
 use crate::nodes::observations::Observations;
@@ -36,7 +35,7 @@ impl Order {
             NodeField::Role => Some(SortValue::Text(row.role().name().into())),
             NodeField::Standing => {
                 let member = member?;
-                let settled = state.meta.settled;
+                let settled = state.rounds.settled;
                 let ban_ended = member.ban(settled).is_some_and(|ban| ban.is_over);
                 SortValue::of_standing(member.hot.standing, member.is_banned(settled), ban_ended)
             }

@@ -242,7 +242,7 @@ fn describe_not_up(node: &NodeId, observations: &Observations, state: &Cluster) 
         name: non_empty(&member.profile.name),
         state: diagnosis.into(),
         condition: state.facts_of(member).condition.name().into(),
-        banned: member.is_banned(state.meta.settled),
+        banned: member.is_banned(state.rounds.settled),
         cause,
         last_served_ms: state.last_served_ms(member),
         group: GroupTallies::label(state).and_then(|key| member.label(key)).map(str::to_owned),
@@ -254,7 +254,7 @@ fn describe_idle(node: &NodeId, observations: &Observations, state: &Cluster) ->
 
     // The member gets traffic again when both its penalty and its wait for the pool are over.
     let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
-    let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.meta.settled);
+    let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.rounds.settled);
 
     Some(IdleNode {
         node: node.to_string(),

@@ -62,7 +62,7 @@ impl PoolCache {
     /// The pool of a state.
     pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
         let cached = self.0.upgradable_read();
-        if cached.applied == state.meta.applied {
+        if cached.applied == state.group.applied {
             return Arc::clone(&cached.snapshot);
         }
 
@@ -71,14 +71,14 @@ impl PoolCache {
             if basis.matches(&cached.basis) { Arc::clone(&cached.snapshot) } else { cached.snapshot.renew(&basis) };
 
         *RwLockUpgradableReadGuard::upgrade(cached) =
-            CachedPool { applied: state.meta.applied, basis, snapshot: Arc::clone(&snapshot) };
+            CachedPool { applied: state.group.applied, basis, snapshot: Arc::clone(&snapshot) };
         snapshot
     }
 
     /// Like [`PoolCache::of`]; `None` if that would have to read the pool.
     fn stored(&self, state: &Cluster) -> Option<Arc<PoolSnapshot>> {
         let cached = self.0.try_read()?;
-        (cached.applied == state.meta.applied).then(|| Arc::clone(&cached.snapshot))
+        (cached.applied == state.group.applied).then(|| Arc::clone(&cached.snapshot))
     }
 }
 
@@ -303,7 +303,7 @@ pub async fn pool(
     let stored = app.part.group.try_read(|state| {
         let snapshot = app.caches.pool.stored(state)?;
         let head = read_head(state, &snapshot, has_leader, now_ms);
-        Some((state.meta.applied, snapshot.stored_response(&selection, &head)?))
+        Some((state.group.applied, snapshot.stored_response(&selection, &head)?))
     });
     let (applied, response) = match stored.ok().flatten() {
         Some(stored) => stored,
@@ -332,7 +332,7 @@ fn read_response(
     let (applied, snapshot, head) = part.group.read(|state| {
         let snapshot = pool.of(state);
         let head = read_head(state, &snapshot, has_leader, now_ms);
-        (state.meta.applied, snapshot, head)
+        (state.group.applied, snapshot, head)
     });
 
     let stored = snapshot.stored_response(&selection, &head);
@@ -348,8 +348,8 @@ pub(crate) fn leader_and_time(part: &SuperPart) -> (bool, u64) {
 
 /// Why this super's data is old; `None` if it is current.
 pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Option<OldReason> {
-    let stale_ms = state.round_end_ms(state.meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
-    let is_late = state.meta.settled > RoundId(0) && now_ms > stale_ms;
+    let stale_ms = state.round_end_ms(state.rounds.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
+    let is_late = state.rounds.settled > RoundId(0) && now_ms > stale_ms;
 
     if !has_leader {
         Some(OldReason::NoLeader)
@@ -362,8 +362,7 @@ pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Opt
 
 /// The fields of a response that depend on neither its format nor its filter.
 fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
-    let meta = &state.meta;
-    let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
+    let settled_ms = nonzero_round(state.rounds.settled).map(|_| state.rounds.settled_ms);
     let checks_are_on = state.check_mode() != CheckMode::Off;
 
     // Late rounds matter only while checks are on. A missing leader always matters.
@@ -372,7 +371,7 @@ fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64
         (None, old_in_cluster) => old_in_cluster.clone(),
         // This super's reason replaces that of the cluster, but the pool is no younger for it.
         (Some(reason), Some(old)) => Some(OldPoolView::new(RoundId(old.since_round), old.since_ms, reason)),
-        (Some(reason), None) => Some(OldPoolView::new(meta.settled, meta.settled_ms, reason)),
+        (Some(reason), None) => Some(OldPoolView::new(state.rounds.settled, state.rounds.settled_ms, reason)),
     };
 
     PoolView {
@@ -382,9 +381,9 @@ fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64
             None => PoolState::Off,
         },
         old,
-        round: meta.settled.0,
+        round: state.rounds.settled.0,
         settled_ms,
-        trusted_round: nonzero_round(meta.trusted),
+        trusted_round: nonzero_round(state.rounds.trusted),
         transport: active_transport(state).map(Into::into),
         scope: None,
         candidates: None,
@@ -436,9 +435,9 @@ mod tests {
     #[test]
     fn the_pool_is_stale_without_a_leader_or_without_rounds() {
         let mut state = TestCluster::new(Settings::default(), 1).state;
-        state.meta.settings.set_unchecked("checks.mode", "observe").unwrap();
+        state.settings.for_test().active.set_unchecked("checks.mode", "observe").unwrap();
         let pool = PoolSnapshot::default();
-        let after = |ms: u64, has_leader| read_head(&state, &pool, has_leader, state.meta.settled_ms + ms).state;
+        let after = |ms: u64, has_leader| read_head(&state, &pool, has_leader, state.rounds.settled_ms + ms).state;
         assert_eq!(after(35_000, true), PoolState::Current);
         assert_eq!([after(35_001, true), after(0, false)], [PoolState::Stale; 2]);
     }

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use api::problem::{Code, Problem};
 use api::view::{Outdated, Queue, QueueEntry};
 use axum::extract::State;
-use kernel::State as Cluster;
-use kernel::{NodeId, RoundId};
+use kernel::{NodeId, RoundId, State as Cluster};
 use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::paging::{Cursor, ListQuery, MAX_PAGE_ITEMS, page_links};
@@ -114,9 +113,9 @@ fn page(
     }
 
     Queue {
-        round: state.meta.settled.0,
+        round: state.rounds.settled.0,
         queue: entries,
-        outdated: if state.queue.is_empty() { outdated_members(state) } else { None },
+        outdated: if state.members.queue.is_empty() { outdated_members(state) } else { None },
         total: Some(total as u64),
         links: page_links(&page),
     }
@@ -136,7 +135,7 @@ struct OrderedQueue<'a> {
 impl<'a> OrderedQueue<'a> {
     fn new(state: &'a Cluster, order: &'a [NodeId]) -> Self {
         let in_order: BTreeSet<&NodeId> = order.iter().collect();
-        let joined_since = state.queue.iter().filter(|node| !in_order.contains(node));
+        let joined_since = state.members.queue.iter().filter(|node| !in_order.contains(node));
         let nodes = order.iter().chain(joined_since).filter(|node| is_queued(state, node)).collect();
         Self { state, order, in_order, nodes }
     }

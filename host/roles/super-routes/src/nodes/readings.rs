@@ -67,7 +67,7 @@ impl LatestReadings {
             return Ok(None);
         }
 
-        let (settled, has_names) = app.peek(|state| (state.meta.settled, !state.reading_names().is_empty())).await?;
+        let (settled, has_names) = app.peek(|state| (state.rounds.settled, !state.reading_names().is_empty())).await?;
         if !has_names {
             return Ok(Some(Self { round: Arc::default(), caller, public_inputs }));
         }

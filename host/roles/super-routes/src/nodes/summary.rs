@@ -77,7 +77,7 @@ impl Tally {
         let has_leader = self.supers_health.leader.is_some() && self.supers_health.lost_majority().is_none();
         let trouble = own_trouble(state, has_leader, self.now_ms);
         let stoppages = stoppages(state, &self.supers_health);
-        let health = NetworkHealth::of(&self.by_activity, pool, trouble, state.meta.suspect, &stoppages);
+        let health = NetworkHealth::of(&self.by_activity, pool, trouble, state.rounds.suspect, &stoppages);
 
         MemberSummary {
             text: self.summary.states_text(),
@@ -100,7 +100,7 @@ fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster
     if let Some(count) = summary.shown_standings.get_mut(shown_standing) {
         *count += 1;
     }
-    if let Some(count) = summary.standings.get_mut(member.standing_in_force(state.meta.settled).name()) {
+    if let Some(count) = summary.standings.get_mut(member.standing_in_force(state.rounds.settled).name()) {
         *count += 1;
     }
 }

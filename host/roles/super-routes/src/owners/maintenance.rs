@@ -44,7 +44,7 @@ pub async fn end(State(app): State<App>, request: Request) -> Result<ChangeRespo
 
 async fn change(app: &App, request: Request, kind: PayloadKind) -> Result<ChangeResponse<MaintenanceView>, Problem> {
     let node = submit(app, request, kind).await?;
-    respond(app, node, |node, member, state| Some(MaintenanceView::of(node, member, state.meta.stamp_ms, state))).await
+    respond(app, node, |node, member, state| Some(MaintenanceView::of(node, member, state.clock.stamp_ms, state))).await
 }
 
 /// Returns the maintenance windows of a member, and the rest of its quota.
@@ -108,8 +108,9 @@ pub async fn list(
 }
 
 fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, now_ms: u64, state: &Cluster) -> MaintenanceList {
-    let (windows, links) =
-        filtered_page_of_map(&state.members, seek, limit, |node, member| next_maintenance(node, member, now_ms, state));
+    let (windows, links) = filtered_page_of_map(&state.members.by_key, seek, limit, |node, member| {
+        next_maintenance(node, member, now_ms, state)
+    });
     MaintenanceList { windows, total: None, links }
 }
 

@@ -111,7 +111,7 @@ pub async fn list(
 }
 
 fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, open: Option<bool>, state: &Cluster) -> Objections {
-    let (by_member, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+    let (by_member, links) = filtered_page_of_map(&state.members.by_key, seek, limit, |node, member| {
         let views: Vec<_> =
             matching_objections(member, open).map(|objection| ObjectionView::of(node, objection, state)).collect();
         if views.is_empty() { None } else { Some(views) }

@@ -81,10 +81,10 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         }
         Ok(reply) => Err(unexpected_reply(&reply)),
         Err(Rejection::SlowDown) => {
-            let interval_ms = app.peek(|state| state.meta.settings.interval_ms).await?;
+            let interval_ms = app.peek(|state| state.settings.active.interval_ms).await?;
             Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms))
         }
-        Err(Rejection::UnknownNode) if app.peek(move |state| state.wallets.contains_key(&node)).await? => {
+        Err(Rejection::UnknownNode) if app.peek(move |state| state.ledger.wallets.contains_key(&node)).await? => {
             Err(Problem::from(Rejection::UnknownNode).hint(hint![
                 "the points of a removed node are in its wallet: see ",
                 ActionKind::ShowAccount.in_full(),

@@ -79,7 +79,7 @@ fn without_rounds_before(round: RoundId) -> Problem {
 
 fn search(store: &Store, state: &Cluster, policy: Digest, first: RoundId) -> Result<Deductions, Problem> {
     let end = RoundId(*period_from(first).end());
-    let rounds = decided_rounds(store, policy, first, end.min(state.meta.settled)).map_err(store_failed)?;
+    let rounds = decided_rounds(store, policy, first, end.min(state.rounds.settled)).map_err(store_failed)?;
 
     let mut search = RefundSearch::new(state);
     for round in rounds.iter().rev() {
@@ -97,7 +97,7 @@ fn search(store: &Store, state: &Cluster, policy: Digest, first: RoundId) -> Res
     };
     Ok(Deductions {
         first_round: first.0,
-        next_round: (end < state.meta.settled).then(|| end.next().0),
+        next_round: (end < state.rounds.settled).then(|| end.next().0),
         decided_rounds: rounds.len() as u64,
         lines: refunds.lines.into_iter().map(line).collect(),
         compensated_points: refunds.compensated.0,

@@ -7,9 +7,8 @@ use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use kernel::State as Cluster;
 use kernel::base::plain;
-use kernel::{LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State as Cluster};
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
@@ -119,7 +118,7 @@ impl Account {
         let AccountOwner::Key(key) = owner else { return Ok(Self { owner, member: None }) };
 
         let member = state.members.get(&key).map(|member| member.profile.number);
-        if member.is_none() && !is_in_history && !state.wallets.contains_key(&key) {
+        if member.is_none() && !is_in_history && !state.ledger.wallets.contains_key(&key) {
             return Err(unknown_account(&key));
         }
         Ok(Self { owner, member })

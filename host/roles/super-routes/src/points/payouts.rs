@@ -38,7 +38,7 @@ pub async fn list(
 }
 
 fn page_of_payouts(state: &Cluster, seek: Seek<u32>, limit: usize) -> Payouts {
-    let page = page_of_map(&*state.payouts, Some(seek), limit);
+    let page = page_of_map(&*state.ledger.payouts, Some(seek), limit);
     let next = page.next.map(|number| number.to_string());
     let previous = page.previous.map(|number| number.to_string());
 

@@ -89,12 +89,12 @@ fn rewards_by_key(
     shows_addresses: bool,
     state: &Cluster,
 ) -> Rewards {
-    let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, |node: &NodeId, member: &Member| {
+    let (nodes, links) = filtered_page_of_map(&state.members.by_key, seek, limit, |node: &NodeId, member: &Member| {
         query.matches(node, member).then_some(*node)
     });
 
     let rewards = reward_views(&nodes, shows_addresses, state);
-    Rewards { rewards, links, total: None, total_issued: state.meta.issued.0 }
+    Rewards { rewards, links, total: None, total_issued: state.ledger.issued.0 }
 }
 
 fn sorted_rewards(sorted: SortedPage, shows_addresses: bool, state: &Cluster) -> Rewards {
@@ -103,7 +103,7 @@ fn sorted_rewards(sorted: SortedPage, shows_addresses: bool, state: &Cluster) ->
     let nodes: Vec<NodeId> = page.items.iter().map(|position| position.node).collect();
 
     let rewards = reward_views(&nodes, shows_addresses, state);
-    Rewards { rewards, links: page_links(&page), total, total_issued: state.meta.issued.0 }
+    Rewards { rewards, links: page_links(&page), total, total_issued: state.ledger.issued.0 }
 }
 
 fn reward_views(nodes: &[NodeId], shows_addresses: bool, state: &Cluster) -> Vec<RewardView> {

@@ -139,6 +139,6 @@ mod tests {
         for wrong in [None, Some(state)] {
             assert!(cached.get_or_build(&without_history, statement_of(&cluster.state), wrong).is_err());
         }
-        assert!(cached.get(cluster.state.meta.settled).is_none());
+        assert!(cached.get(cluster.state.rounds.settled).is_none());
     }
 }

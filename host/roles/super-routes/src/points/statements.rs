@@ -5,8 +5,7 @@ use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
-use kernel::State as Cluster;
-use kernel::{NodeId, RoundId};
+use kernel::{NodeId, RoundId, State as Cluster};
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -24,7 +23,7 @@ pub async fn statements(
     let reports = app.part.audit_reports.clone();
     let node = app.context().node;
     let freshness = app.await_freshness(query.level()).await?;
-    let link = app.read(freshness, |state| state.meta.statement).await?.body;
+    let link = app.read(freshness, |state| state.ledger.statement).await?.body;
 
     let view = app.history(
         freshness,
@@ -33,7 +32,7 @@ pub async fn statements(
             None => Ok(None),
         },
         move |latest, state| {
-            let progress = state.validators.set.iter().map(|validator| {
+            let progress = state.records.validators.set.iter().map(|validator| {
                 let report = reports.get(&validator.node).unwrap_or_default();
                 ValidatorProgress {
                     node: validator.node.into(),
@@ -45,12 +44,12 @@ pub async fn statements(
 
             StatementsView {
                 latest: latest.as_ref().map(StatementView::of),
-                round: state.meta.settled.0,
+                round: state.rounds.settled.0,
                 next_round: state.next_statement_round().map(|round| round.0),
                 off_reason: state.statement_rounds().is_none().then(|| why_off(state).reason.into()),
                 quorum: state.quorum(),
                 // Validators report their progress only to the leader.
-                validators: (state.meta.leader == Some(node)).then(|| progress.collect()),
+                validators: (state.group.leader == Some(node)).then(|| progress.collect()),
             }
         },
     );
@@ -80,7 +79,7 @@ pub async fn node_statement(
     QueryParams(query): QueryParams<StatementQuery>,
 ) -> Result<ReadResponse<HoldingView>, Problem> {
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let latest = app.read(freshness, |state| state.meta.statement.ok_or_else(|| none_sealed(state)));
+    let latest = app.read(freshness, |state| state.ledger.statement.ok_or_else(|| none_sealed(state)));
     let ReadResponse { applied, body: latest, .. } = latest.await?.transpose()?;
 
     let round = query.round.map_or(latest.round, RoundId);
@@ -99,7 +98,7 @@ fn none_sealed(state: &Cluster) -> Problem {
         let WhyOff { reason, hint } = why_off(state);
         return Problem::new(Code::NoStatement, format!("this cluster makes no statements: {reason}")).hint(hint);
     };
-    let settled = state.meta.settled;
+    let settled = state.rounds.settled;
     let detail = format!("no statement is sealed yet; round {settled} is settled, and round {next} gets the next one");
     Problem::new(Code::NoStatement, detail)
 }
@@ -111,9 +110,9 @@ struct WhyOff {
 }
 
 fn why_off(state: &Cluster) -> WhyOff {
-    if state.validators.set.is_empty() {
+    if state.records.validators.set.is_empty() {
         WhyOff { reason: "it has no validators", hint: hint!["an operator adds them with ", ActionKind::AddValidator] }
-    } else if state.meta.settings.statement_rounds == 0 {
+    } else if state.settings.active.statement_rounds == 0 {
         let hint = hint!["an operator changes that with ", ActionKind::SetSetting.of(["statements.rounds", "360"])];
         WhyOff { reason: "statements.rounds is 0", hint }
     } else {

@@ -85,7 +85,7 @@ struct OpenRequest {
 
 impl OpenRequest {
     fn read(number: &str, caller: Caller, now_ms: u64, state: &Cluster) -> Result<Self, Problem> {
-        let mut requests = state.change_requests(state.meta.stamp_ms);
+        let mut requests = state.change_requests(state.clock.stamp_ms);
         let open =
             requests.find(|open| number.parse() == Ok(open.number)).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
         let request = ChangeRequestView::of(open, state).ok_or_else(|| Problem::of(Code::UnknownRequest))?;

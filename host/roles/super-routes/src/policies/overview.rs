@@ -120,7 +120,7 @@ impl PointSums {
     }
 
     fn into_view(self, state: &Cluster) -> Option<PagePoints> {
-        let issued = state.meta.issued.0;
+        let issued = state.ledger.issued.0;
         if issued <= 0 {
             return None;
         }

@@ -187,7 +187,7 @@ fn staged_view(slot: Slot, staged: &Staged, assessment: Assessment, state: &Clus
         removed,
         replicas: replicas(row, state),
         approvals: ApprovalsView::of(&staged.policy, state),
-        about: PolicyAbout::of(row.into(), &state.meta.settings),
+        about: PolicyAbout::of(row.into(), &state.settings.active),
         diff: Difference::to_active(slot, row.into(), state),
         notes,
         warnings: assessment.verdict.warnings(),
@@ -282,7 +282,7 @@ async fn preview(
 
     let part = &app.part;
     let (limits, history_end) =
-        part.group.read(|state| (state.latest_settings().policy_limits(), (state.meta.settled, state.meta.applied)));
+        part.group.read(|state| (state.latest_settings().policy_limits(), (state.rounds.settled, state.group.applied)));
     let admitted = part.policies.admit(slot, Arc::clone(&bytes), config.clone(), declare_public, limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
 
@@ -346,7 +346,7 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         version: non_empty(&policy.description.version),
         differences: None,
         approvals: ApprovalsView::of(&digest, state),
-        about: PolicyAbout::of(policy, &state.meta.settings),
+        about: PolicyAbout::of(policy, &state.settings.active),
         diff: Difference::to_active(slot, policy, state),
         notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
         handover: Some(handover.into()),
@@ -468,7 +468,7 @@ fn whole_config(input: Option<&ConfigInput>, default: &str) -> Result<String, Pr
 
 async fn stored_component(app: &App, digest: Digest) -> Result<Arc<[u8]>, Problem> {
     let freshness = app.await_linearizable().await?;
-    let read = app.read(freshness, move |state| state.components.get(&digest).cloned());
+    let read = app.read(freshness, move |state| state.policies.components.get(&digest).cloned());
 
     read.await?
         .body
@@ -480,7 +480,7 @@ async fn active_policy(app: &App, slot: Slot) -> Result<(Arc<[u8]>, String), Pro
     let freshness = app.await_linearizable().await?;
     let read = app.read(freshness, move |state| {
         let (_, row) = state.active(slot)?;
-        Some((state.components.get(&row.component).cloned()?, row.config.clone()))
+        Some((state.policies.components.get(&row.component).cloned()?, row.config.clone()))
     });
 
     read.await?.body.ok_or_else(|| {
@@ -532,5 +532,5 @@ fn not_admitted(findings: &Findings) -> Problem {
 }
 
 fn reset_keys_note(slot: Slot, policy: PolicyParts<'_>, state: &Cluster) -> Option<String> {
-    PolicyParts::from(state.active(slot)?.1).reset_keys_note(policy, state.meta.settings.interval_ms)
+    PolicyParts::from(state.active(slot)?.1).reset_keys_note(policy, state.settings.active.interval_ms)
 }

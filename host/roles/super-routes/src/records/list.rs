@@ -31,7 +31,7 @@ struct PageSnapshot {
 
 impl PageSnapshot {
     fn of(state: &kernel::State, request: &PageRequest) -> Self {
-        let last = state.meta.records.sequence;
+        let last = state.records.counters.sequence;
         let oldest = batches_with_records(state).next();
         let first = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence);
         let oldest_ms = oldest.map(|oldest| oldest.ordered_ms);
@@ -76,9 +76,9 @@ impl PageSnapshot {
 /// Whether a list begins after all records that the super has forgotten, by its position or by its time.
 fn has_whole_span(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter) -> bool {
     // The state has all records after this sequence number.
-    let mut last_forgotten = state.meta.records.sequence;
+    let mut last_forgotten = state.records.counters.sequence;
 
-    for batch in state.batches.values().rev() {
+    for batch in state.records.batches.values().rev() {
         if *batch.sequences().end() != last_forgotten {
             break;
         }
@@ -102,7 +102,7 @@ fn batches_of_page(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter
             let newest_first = batches_with_records(state).rev();
             let first = newest_first.take_while(|batch| batch.sequence(batch.count) > after.saturating_add(1)).last();
             let first_number = first.map_or(u64::MAX, |first| first.number);
-            Box::new(state.batches.range(first_number..).map(|(_, batch)| batch))
+            Box::new(state.records.batches.range(first_number..).map(|(_, batch)| batch))
         }
         Seek::Before(_) => Box::new(batches_with_records(state).rev()),
     };
@@ -114,7 +114,7 @@ fn batches_of_page(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter
         if wanted > 0 {
             batches.push(BatchSnapshot::of(state, batch));
             // A super has the bodies only until the batch is sealed.
-            body_bytes += if state.contents.contains_key(&batch.number) { batch.bytes } else { 0 };
+            body_bytes += if state.records.contents.contains_key(&batch.number) { batch.bytes } else { 0 };
         }
         count += wanted;
         if count >= limit || body_bytes > PAGE_BYTES as u64 {

@@ -47,19 +47,21 @@ pub async fn import_sets(
 ) -> Result<ChangeResponse<ImportedSets>, Problem> {
     let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let freshness = app.await_linearizable().await?;
-    let read = app
-        .read(freshness, |state| (Directory::of(state, state.meta.stamp_ms), state.validators.earlier_sets().to_vec()));
+    let read = app.read(freshness, |state| {
+        (Directory::of(state, state.clock.stamp_ms), state.records.validators.earlier_sets().to_vec())
+    });
     let (current, before) = read.await?.body;
     let saved = SavedKeys::open(&envelope, &current)?.directory.record_facts();
 
     // A super of an earlier release could not decode fields that its feature level lacks.
-    let saved = saved.for_level(app.part.group.read(|state| state.meta.level)).sets;
+    let saved = saved.for_level(app.part.group.read(|state| state.settings.level)).sets;
     let operation =
         if query.replace_keys { Operation::ReplaceSets(saved.clone()) } else { Operation::ImportSets(saved.clone()) };
     let ChangeResponse(status, Changed { changed, .. }) = apply_change(&app, by, String::new(), operation).await?;
 
-    let imported =
-        app.read_changed(move |state| ImportedSets::between(changed, &before, state.validators.earlier_sets(), &saved));
+    let imported = app.read_changed(move |state| {
+        ImportedSets::between(changed, &before, state.records.validators.earlier_sets(), &saved)
+    });
     Ok(ChangeResponse(status, imported.await?))
 }
 
@@ -120,6 +122,6 @@ fn parse_sets(app: &App, body: &SetsBody) -> Result<Vec<SetId>, Problem> {
 /// A name without a genesis means a set of the running cluster.
 fn parse_set(app: &App, field: &str, text: &str) -> Result<SetId, Problem> {
     let name: SetName = text.parse().map_err(|why| Problem::new(Code::BadJson, format!("{field}: {why}")))?;
-    let genesis = name.genesis.unwrap_or_else(|| app.part.group.read(|state| state.meta.cluster.genesis));
+    let genesis = name.genesis.unwrap_or_else(|| app.part.group.read(|state| state.group.cluster.genesis));
     Ok(SetId { genesis, version: name.version })
 }

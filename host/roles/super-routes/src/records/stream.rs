@@ -32,12 +32,12 @@ struct Export {
 
 impl StateSource {
     pub(super) fn new(group: Group) -> Self {
-        let genesis = group.read(|state| state.meta.cluster.genesis);
+        let genesis = group.read(|state| state.group.cluster.genesis);
         Self { group, genesis, export: None }
     }
 
     fn last_seal(&self) -> LogIndex {
-        self.group.read(|state| state.meta.records.sealed_at)
+        self.group.read(|state| state.records.counters.sealed_at)
     }
 
     fn position_after(&self, seal: LogIndex) -> RecordPosition {
@@ -63,7 +63,7 @@ impl Source for StateSource {
     }
 
     fn begin_export(&mut self) -> Answer<'_, ()> {
-        let (end, unread) = self.group.read(|state| (state.meta.records.sealed_at, count_exportable(state)));
+        let (end, unread) = self.group.read(|state| (state.records.counters.sealed_at, count_exportable(state)));
         self.export = Some(Export { end, read_to: LogIndex(0), has_gap: false, unread });
         Box::pin(async { Ok(()) })
     }
@@ -116,16 +116,17 @@ impl Source for StateSource {
 
 /// The number of sealed records, without those in the state's withdrawn batches.
 fn count_exportable(state: &kernel::State) -> u64 {
-    let withdrawn = state.batches.values().filter(|batch| state.is_withdrawn(batch));
+    let withdrawn = state.records.batches.values().filter(|batch| state.is_withdrawn(batch));
     state.sealed_records().len().saturating_sub(withdrawn.map(|batch| u64::from(batch.count)).sum())
 }
 
 fn locate_event(state: &kernel::State, after: RecordPosition) -> Start {
-    let is_current = state.validators.earlier.is_none() || state.record_index.seals.contains_key(&after.sealed_at);
+    let is_current =
+        state.records.validators.earlier.is_none() || state.records.index.seals.contains_key(&after.sealed_at);
     match after.genesis {
         Some(_) => Start::certain(after),
         None if after == RecordPosition::OLDEST => Start::certain(after),
-        None if is_current => Start::certain(after.within(state.meta.cluster.genesis)),
+        None if is_current => Start::certain(after.within(state.group.cluster.genesis)),
         None => Start::UNKNOWN,
     }
 }
@@ -133,17 +134,17 @@ fn locate_event(state: &kernel::State, after: RecordPosition) -> Start {
 /// Where a stream starts for a client that has the records up to a sequence number. Batches may be sealed out of order,
 /// so it starts before the earliest seal of any batch that the client still needs.
 fn locate_sequence(state: &kernel::State, after: InIncarnation<u64>) -> Start {
-    let ours = state.meta.cluster.genesis;
+    let ours = state.group.cluster.genesis;
     if let Some(earlier) = after.earlier.filter(|genesis| *genesis != ours) {
         return Start::certain(RecordPosition::OLDEST.within(earlier));
     }
 
     let sequence = after.position;
-    let last = state.meta.records.sequence;
+    let last = state.records.counters.sequence;
     // The first seal that the client needs follows this one. It is the latest, unless a later record is sealed.
-    let mut seal = state.meta.records.sealed_at;
+    let mut seal = state.records.counters.sealed_at;
     let mut kept = 0;
-    for batch in state.batches.values().rev().take_while(|batch| *batch.sequences().end() >= sequence) {
+    for batch in state.records.batches.values().rev().take_while(|batch| *batch.sequences().end() >= sequence) {
         // The client needs nothing of an expired batch that ends with its record.
         let is_needed = !batch.records.is_empty() || *batch.sequences().end() > sequence;
         if let Some(sealed) = batch.sealed.as_ref().filter(|_| is_needed) {
@@ -197,7 +198,8 @@ impl StreamSnapshot {
     fn of(state: &kernel::State, after: RecordPosition) -> Option<Self> {
         // Start with the batch at `after`, because a client that reconnects may have received only a part of it.
         let seals = state
-            .record_index
+            .records
+            .index
             .seals
             .range(after.sealed_at..)
             .filter(|(at, _)| end_of_batch(**at).is_after(after))
@@ -208,7 +210,7 @@ impl StreamSnapshot {
         let mut last = None;
         for (at, number) in seals {
             last = Some(RecordPosition { genesis: after.genesis, ..end_of_batch(*at) });
-            let Some(batch) = state.batches.get(number) else { continue };
+            let Some(batch) = state.records.batches.get(number) else { continue };
 
             // Expired records are dropped before their batch.
             let is_expired = batch.records.is_empty() && after.sealed_at > LogIndex(0);

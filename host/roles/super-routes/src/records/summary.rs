@@ -67,10 +67,10 @@ fn summarize(group: &Group, freshness: Freshness) -> ReadResponse<RecordSummary>
 
 /// The latest sealed batches, newest first, and a summary that has only `waiting`.
 fn copy_batches(state: &Cluster) -> (Vec<Arc<Batch>>, RecordSummary) {
-    let sealed = state.batches.values().rev().filter(|batch| batch.sealed.is_some());
+    let sealed = state.records.batches.values().rev().filter(|batch| batch.sealed.is_some());
     let batches = sealed.take(BATCHES).map(Arc::clone).collect();
 
-    let waiting = state.contents.values().map(|contents| contents.records.len() as u64).sum();
+    let waiting = state.records.contents.values().map(|contents| contents.records.len() as u64).sum();
     (batches, RecordSummary { waiting, ..RecordSummary::default() })
 }
 

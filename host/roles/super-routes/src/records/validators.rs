@@ -44,11 +44,11 @@ pub async fn validators(
     let freshness = app.await_freshness(query.level()).await?;
     let read = app.read(freshness, move |state| {
         let copies = count_copies(state);
-        let set = &state.validators.set;
-        let counters = &state.meta.records;
+        let set = &state.records.validators.set;
+        let counters = &state.records.counters;
 
         let view = ValidatorsView {
-            version: state.validators.version,
+            version: state.records.validators.version,
             quorum: state.quorum(),
             tolerates: set.len() - state.quorum(),
             validators: set
@@ -58,7 +58,7 @@ pub async fn validators(
             last_sequence: counters.sequence,
             signed: counters.signed,
             refused: counters.refused,
-            pending_batches: state.record_index.pending.len(),
+            pending_batches: state.records.index.pending.len(),
             stuck,
             unsealed: unsealed_views(unsealed),
             copies: Some(copies_view(&copies)),
@@ -127,7 +127,7 @@ pub async fn add(
     }
 
     let address = config::PeerAddress { key: None, ..address }.to_string();
-    let known_name = app.part.group.read(|state| state.validators.get(&node).map(|known| known.name.clone()));
+    let known_name = app.part.group.read(|state| state.records.validators.get(&node).map(|known| known.name.clone()));
     // Without a new name, a known validator keeps its name.
     let name = known_name.filter(|_| body.name.is_empty()).unwrap_or(body.name);
     let validator = Validator { node, name, address, has_connected: false };
@@ -181,7 +181,7 @@ pub async fn remove(
 /// Fails if the removal of `node` could lose the last copy of a sealed record.
 fn refuse_last_copy(state: &kernel::State, copies: &Copies, node: &NodeId) -> Result<(), Problem> {
     let count = copies.last_copies(node).len();
-    let Some(validator) = state.validators.get(node) else { return Ok(()) };
+    let Some(validator) = state.records.validators.get(node) else { return Ok(()) };
     if count == 0 {
         return Ok(());
     }

@@ -94,7 +94,7 @@ impl DailyPresence {
     /// Returns a function for `App::history` that turns the stored days into the view, with the time of this call.
     fn view_builder(app: &App) -> impl FnOnce(Vec<PresenceDay>, &Cluster) -> Self + Send + use<> {
         let now_ms = app.part.group.now_ms();
-        move |stored: Vec<PresenceDay>, state: &Cluster| Self::of(&stored, now_ms.max(state.meta.stamp_ms))
+        move |stored: Vec<PresenceDay>, state: &Cluster| Self::of(&stored, now_ms.max(state.clock.stamp_ms))
     }
 
     pub(crate) async fn of_member(
@@ -115,7 +115,7 @@ impl DailyPresence {
 
 /// The rounds in which a member was expected in the queue.
 pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -> RangeInclusive<RoundId> {
-    let last = if state.may_return(node, member) { state.meta.settled } else { member.hot.left_at };
+    let last = if state.may_return(node, member) { state.rounds.settled } else { member.hot.left_at };
     // A member enters the queue at the end of the round in which it joins.
     member.profile.joined.plus(2)..=last
 }

@@ -101,7 +101,7 @@ pub async fn round_component(
         move |lookup, state| match lookup {
             ComponentLookup::Found(bytes) => Ok(bytes),
             ComponentLookup::NotStored => Err(no_component(round, slot)),
-            ComponentLookup::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+            ComponentLookup::UnknownRound => Err(unknown_round(round, state.rounds.settled)),
         },
     );
     let component = read.await?.body?;
@@ -160,7 +160,7 @@ pub async fn inputs(
         },
         move |result, state| match result {
             RebuildResult::Inputs(view) => Ok(*view),
-            RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+            RebuildResult::UnknownRound => Err(unknown_round(round, state.rounds.settled)),
             RebuildResult::Problem(problem) => Err(problem),
         },
     );
@@ -330,7 +330,7 @@ impl RebuiltCall<'_> {
         InputsView {
             round: round.number,
             slot: self.inputs.slot.into(),
-            cluster: self.state.meta.cluster.to_string(),
+            cluster: self.state.group.cluster.to_string(),
             policy: self.policy_digest.into(),
             component: self.row.component.into(),
             name: non_empty(&self.row.description.name).unwrap_or_default(),

@@ -39,9 +39,9 @@ mod tests {
     #[test]
     fn each_index_gets_its_own_state_and_a_repeated_one_is_not_restored_again() {
         let mut cluster = TestCluster::new(Settings::default(), 3);
-        let earlier = cluster.state.meta.clone();
+        let earlier = cluster.state.meta();
         cluster.settle(0);
-        let later = cluster.state.meta.clone();
+        let later = cluster.state.meta();
 
         let store = Store::open(&Disk::memory(), u64::MAX).unwrap();
         let (entries, outcomes): (Vec<_>, Vec<_>) = cluster.log.into_iter().unzip();
@@ -51,7 +51,7 @@ mod tests {
         let past = PastState::default();
         for meta in [&earlier, &later, &earlier] {
             let [first, again] = [(); 2].map(|()| past.at(&store, meta.applied).unwrap().unwrap());
-            assert_eq!(first.meta, *meta);
+            assert_eq!(first.meta(), *meta);
             assert!(Arc::ptr_eq(&first, &again));
         }
         assert!(past.at(&store, LogIndex(later.applied.0 + 1)).unwrap().is_none());

@@ -13,7 +13,7 @@ pub struct OldBackup {
 /// A `max_age_hours` of 0 turns the alert off.
 pub(super) fn old_backup(state: &State, now_ms: u64, max_age_hours: u64) -> Option<OldBackup> {
     let is_old = max_age_hours > 0 && state.is_created() && is_overdue(state.backup_age_ms(now_ms), max_age_hours);
-    is_old.then_some(OldBackup { last_ms: state.meta.last_backup_ms, max_age_hours })
+    is_old.then_some(OldBackup { last_ms: state.restores.last_backup_ms, max_age_hours })
 }
 
 #[cfg(test)]
@@ -24,11 +24,11 @@ mod tests {
     #[test]
     fn only_a_set_limit_raises_the_alert() {
         let mut state = State::default();
-        state.meta.cluster = kernel::testing::cluster_id();
+        state.group.for_test().cluster = kernel::testing::cluster_id();
         assert_eq!(old_backup(&state, 0, 0), None);
         assert!(old_backup(&state, 0, 26).unwrap().alert().summary.contains("no complete backup"));
 
-        state.meta.last_backup_ms = Some(0);
+        state.restores.for_test().last_backup_ms = Some(0);
         assert_eq!(old_backup(&state, 26 * 3_600_000, 26), None);
         assert!(old_backup(&state, 26 * 3_600_000 + 1, 26).unwrap().alert().summary.contains("26 hours"));
     }

@@ -1,6 +1,6 @@
 //! The alerts about time.
 
-use kernel::Meta;
+use kernel::State;
 use kernel::rules::time::clock::OwnClock;
 
 use super::Health;
@@ -28,13 +28,13 @@ pub enum Clocks {
 }
 
 impl TimeHealth {
-    pub fn of(meta: &Meta) -> Self {
-        let clocks = match meta.majority_offset_ms() {
+    pub fn of(state: &State) -> Self {
+        let clocks = match state.clock.majority_offset_ms() {
             Some(offset_ms) => Clocks::Behind(offset_ms.unsigned_abs()),
-            None if meta.clock_offsets_ms().is_empty() => Clocks::Agree,
+            None if state.clock.clock_offsets_ms().is_empty() => Clocks::Agree,
             None => Clocks::Undecided,
         };
-        Self { clocks, jump_ms: meta.large_jump_ms() }
+        Self { clocks, jump_ms: state.clock.large_jump_ms() }
     }
 }
 

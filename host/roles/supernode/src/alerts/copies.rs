@@ -32,8 +32,9 @@ pub(super) enum FewCopies {
 
 impl CopiesHealth {
     pub(super) fn of(state: &State, copies: &Copies) -> Self {
-        let validators = state.validators.set.iter().map(|row| (row.clone(), copies.counts_of(&row.node))).collect();
-        let counts = || state.validators.set.iter().map(|row| copies.counts_of(&row.node));
+        let validators =
+            state.records.validators.set.iter().map(|row| (row.clone(), copies.counts_of(&row.node))).collect();
+        let counts = || state.records.validators.set.iter().map(|row| copies.counts_of(&row.node));
         let complete = counts().flatten().filter(|counts| counts.stored >= copies.sealed()).count();
         let has_unreported = counts().any(|counts| counts.is_none());
 

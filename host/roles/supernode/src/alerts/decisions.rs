@@ -67,8 +67,8 @@ pub struct HighFuel {
 
 /// `causes` are those of the last round.
 pub(super) fn suspect_rounds(state: &State, causes: u8) -> Option<SuspectRounds> {
-    let count = state.meta.suspect_rounds;
-    (u64::from(count) >= state.meta.settings.suspect_rounds)
+    let count = state.rounds.suspect_rounds;
+    (u64::from(count) >= state.settings.active.suspect_rounds)
         .then(|| SuspectRounds { count, cause: suspect_cause(state, causes) })
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn suspect_cause(state: &State, causes: u8) -> SuspectCause {
         SuspectCause::Disagreement
     } else if causes == cause::LEADER {
         SuspectCause::ChangingLeader
-    } else if state.meta.seats.iter().filter(|row| !row.reported).count() > state.meta.seats.len() / 2 {
+    } else if state.group.seats.iter().filter(|row| !row.reported).count() > state.group.seats.len() / 2 {
         SuspectCause::MissingReports
     } else {
         SuspectCause::Other
@@ -107,12 +107,12 @@ pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<Unready
         for policy in row.active.into_iter().chain(scheduled) {
             let Some(row) = state.policies.get(&policy) else { continue };
             let supers = row.unready_seats.iter().filter_map(|(seat, reason)| {
-                let holder = &state.meta.seats.iter().find(|row| row.seat == *seat)?.holder;
+                let holder = &state.group.seats.iter().find(|row| row.seat == *seat)?.holder;
                 Some((holder.node, &holder.name, reason))
             });
             let validators = row.unready_validators.iter();
-            let validators =
-                validators.filter_map(|(node, reason)| Some((*node, &state.validators.get(node)?.name, reason)));
+            let validators = validators
+                .filter_map(|(node, reason)| Some((*node, &state.records.validators.get(node)?.name, reason)));
 
             all.extend(supers.chain(validators).map(|(node, name, reason)| UnreadyPolicy {
                 slot,
@@ -146,7 +146,7 @@ pub(super) fn high_fuel(state: &State) -> Vec<HighFuel> {
     let of_slot = |slot| {
         let used = state.high_fuel(slot)?;
         let name = state.active(slot)?.1.description.name.clone();
-        Some(HighFuel { slot, name, used, percent: used.percent(&state.meta.settings) })
+        Some(HighFuel { slot, name, used, percent: used.percent(&state.settings.active) })
     };
     Slot::OF_ROUNDS.into_iter().filter_map(of_slot).collect()
 }
@@ -221,9 +221,9 @@ mod tests {
     #[test]
     fn a_long_series_of_suspect_rounds_is_an_alert() {
         let mut state = cluster();
-        state.meta.suspect_rounds = 2;
+        state.rounds.for_test().suspect_rounds = 2;
         assert_eq!(alerts(&state), []);
-        state.meta.suspect_rounds = 3;
+        state.rounds.for_test().suspect_rounds = 3;
         assert_eq!(alerts(&state)[0].code, "rounds_suspect");
         let overloaded = suspect_cause(&state, cause::LAG | cause::MISSING).hint().to_string();
         assert!(overloaded.contains("overloaded") && !overloaded.contains("rounds accept"), "{overloaded}");
@@ -232,14 +232,14 @@ mod tests {
     #[test]
     fn the_advice_for_suspect_rounds_names_checks_only_if_most_members_fail_them() {
         let mut state = crate::test_cluster::TestCluster::new(Settings::default(), 3).state;
-        state.meta.suspect_rounds = 3;
+        state.rounds.for_test().suspect_rounds = 3;
         for (observation, names_checks) in [(Observation::FailedCheck, true), (Observation::NotSeen, false)] {
             let facts = RoundFacts { observation, ..RoundFacts::default() };
-            for member in state.members.values_mut() {
+            for member in state.members.for_test().by_key.values_mut() {
                 member.hot.queue_state = QueueState::Queued;
                 member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
             }
-            state.queue = state.members.keys().copied().collect();
+            state.members.for_test().queue = state.members.keys().copied().collect();
             assert_eq!(alerts(&state)[0].hint.starts_with("most checks fail"), names_checks);
         }
     }
@@ -247,14 +247,14 @@ mod tests {
     #[test]
     fn the_advice_for_suspect_rounds_names_an_origin_only_if_the_services_reply() {
         let mut state = crate::test_cluster::TestCluster::new(Settings::default(), 3).state;
-        state.queue = state.members.keys().copied().collect();
+        state.members.for_test().queue = state.members.keys().copied().collect();
 
         for has_replied in [true, false] {
             let since = RoundId(1);
             let cause = Some(CommonCause::Showing { since, measured_ms: 0 });
             let failure = Failure { since, cause, is_own: false, is_accepted: false, has_replied, is_witnessed: false };
             let facts = RoundFacts { observation: Observation::FailedCheck, ..RoundFacts::default() };
-            for member in state.members.values_mut() {
+            for member in state.members.for_test().by_key.values_mut() {
                 member.hot.queue_state = QueueState::Queued;
                 member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
                 member.profile.service.get_or_insert_default().failure = Some(failure);
@@ -275,15 +275,15 @@ mod tests {
         }
         assert_eq!(alerts(&state), [], "the policy is only a candidate");
 
-        state.slots[0].row.active = Some(policy);
+        state.policies.for_test().slots[0].row.active = Some(policy);
         assert!(alerts(&state)[0].summary.ends_with("cannot run on super-1: no memory"));
     }
 
     #[test]
     fn below_level_7_a_fault_in_the_last_rounds_is_an_alert() {
         let mut state = cluster();
-        state.meta.level = kernel::FeatureLevel::SIX;
-        state.slots[0].row.faults_in_a_row = Some(1);
+        state.settings.for_test().level = kernel::FeatureLevel::SIX;
+        state.policies.for_test().slots[0].row.faults_in_a_row = Some(1);
         let codes: Vec<_> = alerts(&state).into_iter().map(|alert| alert.code).collect();
         assert_eq!(codes, ["policy_failing"]);
     }
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn the_alert_names_a_policy_that_was_replaced_and_its_limit() {
         let mut state = cluster();
-        state.slots[0].row.failures = Some(vec![PolicyFailure {
+        state.policies.for_test().slots[0].row.failures = Some(vec![PolicyFailure {
             policy: Digest([0xab; 32]),
             name: "daily".into(),
             kind: Some(FaultKind::Points),

@@ -21,7 +21,7 @@ pub struct ForgeryStatus {
 impl ForgeryStatus {
     /// The status of each super that has a seat.
     pub(super) fn of_all(state: &State) -> Vec<Self> {
-        let supers = || state.meta.seats.iter().map(|row| &row.holder);
+        let supers = || state.group.seats.iter().map(|row| &row.holder);
         let name =
             |node| supers().find(|other| other.node == node).map_or(node.to_string(), |found| found.display_name());
 

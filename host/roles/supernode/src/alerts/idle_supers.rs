@@ -16,8 +16,8 @@ pub(super) struct IdleSupers(BTreeMap<NodeId, (RoundId, Instant)>);
 impl IdleSupers {
     /// Returns each such super, and whether that has lasted. `is_ready` is false for one that compiles or is down.
     pub(super) fn update(&mut self, state: &State, is_ready: impl Fn(&NodeId) -> bool) -> BTreeMap<NodeId, bool> {
-        let idle = state.meta.seats.iter().filter(|row| !row.reported && is_ready(&row.holder.node));
-        let now = (state.meta.settled, Instant::now());
+        let idle = state.group.seats.iter().filter(|row| !row.reported && is_ready(&row.holder.node));
+        let now = (state.rounds.settled, Instant::now());
         self.0 = idle.map(|row| (row.holder.node, self.0.get(&row.holder.node).copied().unwrap_or(now))).collect();
 
         let since = self.0.iter();

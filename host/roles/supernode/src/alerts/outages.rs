@@ -264,13 +264,13 @@ impl OutageWatch {
     }
 
     pub fn update(&mut self, state: &State) -> Vec<OutageFacts> {
-        let round = state.meta.settled;
+        let round = state.rounds.settled;
         if self.round != Some(round) {
             // An outage that a start finds needs no wait.
             self.is_pending |= self.round.is_none();
             self.round = Some(round);
 
-            let rounds_to_recover = (CALM_MS / state.meta.settings.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
+            let rounds_to_recover = (CALM_MS / state.settings.active.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
             self.evaluate(&Part::all(state), rounds_to_recover);
         }
         self.facts.clone()

@@ -141,7 +141,7 @@ impl Scene {
 
     fn refuse_member(&self) {
         let (node, state) = (self.cluster.nodes[0], &self.cluster.state);
-        let is_banned = state.members[&node].ban(state.meta.settled).is_some_and(|ban| !ban.is_over);
+        let is_banned = state.members[&node].ban(state.rounds.settled).is_some_and(|ban| !ban.is_over);
         if self.has(AlertCode::MembersRefused) && !is_banned {
             let full = HelloRejection::Full { what: "the super".into(), retry_ms: 0 };
             self.process.refused.insert(node, "a", &full, state);
@@ -181,7 +181,7 @@ impl Scene {
     fn settle(&mut self) {
         // A repaired node returns when its ban has ended.
         for node in self.cluster.nodes.clone() {
-            if !self.is_broken && !self.cluster.state.queue.contains(&node) {
+            if !self.is_broken && !self.cluster.state.members.queue.contains(&node) {
                 self.cluster.join(node);
             }
         }
@@ -206,44 +206,45 @@ impl Scene {
     /// The state with the causes that it stores.
     fn state(&self) -> State {
         let mut state = self.cluster.state.clone();
-        state.slots[0].row.has_held_moves = self.has(AlertCode::MovesHeld);
+        state.policies.for_test().slots[0].row.has_held_moves = self.has(AlertCode::MovesHeld);
         if self.has(AlertCode::ForgedCommand) {
-            let via = state.meta.seats[0].holder.node;
-            let time_ms = state.meta.stamp_ms;
+            let via = state.group.seats[0].holder.node;
+            let time_ms = state.clock.stamp_ms;
             let forgery = Forgery { via, leader: via, count: 1, time_ms, round: RoundId(1), kind: "owner".into() };
-            state.meta.forgeries = Some(vec![forgery]);
+            state.access.for_test().forgeries = Some(vec![forgery]);
         }
         if self.has(AlertCode::TimeJumped) {
-            let jump = Jump { size_ms: 864_000_000, at_ms: state.meta.stamp_ms, is_checked: false };
-            state.meta.time.get_or_insert_default().jumps.push(jump);
+            let jump = Jump { size_ms: 864_000_000, at_ms: state.clock.stamp_ms, is_checked: false };
+            state.clock.for_test().corrections.get_or_insert_default().jumps.push(jump);
         }
         if self.has(AlertCode::TokenExpiring) {
             let role = OperatorRole::Auditor;
             let digest = Digest([1; 32]);
             let operator =
                 NamedOperator { name: "dana".into(), role, digest, added_ms: 0, expires_ms: Some(1), creator: None };
-            state.meta.operators = Some(vec![operator]);
+            state.access.for_test().operators = Some(vec![operator]);
         }
         if self.has(AlertCode::RestoreUnconfirmed) {
             let report = RestoreReport { backup_ms: 0, restored_ms: 1, recovered_until_ms: None, findings: Vec::new() };
-            state.meta.restored.get_or_insert_default().report = Some(report);
+            state.restores.for_test().history.get_or_insert_default().report = Some(report);
         }
         if self.has(AlertCode::PoolOld) {
             let missed = Some(OldCause::AllFailed);
-            state.meta.pool_renewal = Some(Renewal { round: RoundId(1), settled_ms: 0, missed, is_interrupted: true });
-            let member = state.members.get_mut(&self.cluster.nodes[0]).unwrap();
+            state.checks.for_test().pool_renewal =
+                Some(Renewal { round: RoundId(1), settled_ms: 0, missed, is_interrupted: true });
+            let member = state.members.for_test().by_key.get_mut(&self.cluster.nodes[0]).unwrap();
             member.profile.service.get_or_insert_default().place =
                 Some(PoolPlace { ip: None, passed: None, is_old: true });
         }
 
         let validator =
             |node: NodeId| Validator { node, name: String::new(), address: String::new(), has_connected: true };
-        state.validators.set = VALIDATORS.map(validator).into();
-        state.meta.settings.statement_rounds = 1;
-        state.meta.records.sequence = 1;
+        state.records.for_test().validators.set = VALIDATORS.map(validator).into();
+        state.settings.for_test().active.statement_rounds = 1;
+        state.records.for_test().counters.sequence = 1;
         if self.has(AlertCode::BatchStuck) {
-            state.batches.insert(1, Arc::new(unsealed_batch()));
-            state.record_index.pending.insert(1);
+            state.records.for_test().batches.insert(1, Arc::new(unsealed_batch()));
+            state.records.for_test().index.pending.insert(1);
         }
 
         let mut row = state.policies.values().next().unwrap().clone();
@@ -251,27 +252,27 @@ impl Scene {
             row.unready_seats.extend([(Seat(0), "no memory".to_owned())]);
         }
         if self.has(AlertCode::PolicyFailing) {
-            state.meta.level = kernel::FeatureLevel::SIX;
-            state.slots[0].row.faults_in_a_row = Some(1);
+            state.settings.for_test().level = kernel::FeatureLevel::SIX;
+            state.policies.for_test().slots[0].row.faults_in_a_row = Some(1);
         }
 
-        let round = state.meta.settled;
+        let round = state.rounds.settled;
         if self.has(AlertCode::PolicyFuelHigh) {
-            let usage = state.meta.policy_usage.get_or_insert_default();
+            let usage = state.policies.for_test().usage.get_or_insert_default();
             usage.high_ban_fuel = Some(FuelUse { round, fuel: 190_000_000, members: 4 });
         }
         if self.has(AlertCode::LargeDeductions) {
             let (policy, points) = (Digest::of(b"reward"), kernel::Points(60));
-            state.slots[0].row.large_deductions =
+            state.policies.for_test().slots[0].row.large_deductions =
                 Some(vec![LargeDeductions { policy, first_round: RoundId(1), last_round: round, points, members: 6 }]);
         }
 
         row.description.reasons = vec!["answered {number} for /a.iso".into(), "answered {number} for /b.iso".into()];
-        state.policies.insert(Digest::of(b"check"), row);
-        let [.., check] = &mut state.slots;
+        state.policies.for_test().by_digest.insert(Digest::of(b"check"), row);
+        let [.., check] = &mut state.policies.for_test().slots;
         check.row.active = (!self.has(AlertCode::CheckMissing)).then(|| Digest::of(b"check"));
         let is_off = self.code == AlertCode::PoolEmpty && !self.is_broken;
-        state.meta.settings.set("checks.mode", if is_off { "off" } else { "observe" }).unwrap();
+        state.settings.for_test().active.set("checks.mode", if is_off { "off" } else { "observe" }).unwrap();
         state
     }
 
@@ -290,24 +291,24 @@ impl Scene {
         };
 
         let columns = |verdict: Verdict| {
-            let mut columns = CheckColumns::unchecked(state.queue.len());
-            (0..state.queue.len()).for_each(|at| columns.set(at, verdict.into()));
+            let mut columns = CheckColumns::unchecked(state.members.queue.len());
+            (0..state.members.queue.len()).for_each(|at| columns.set(at, verdict.into()));
             columns
         };
         let seats = (0..).map(Seat).zip([verdict, PASSED].map(columns)).collect();
         let checks = CheckReport { policy: state.slot(Slot::Check).row.active, seats, ..CheckReport::default() };
-        CheckedRound { round: state.meta.settled, queue: state.queue.clone(), is_suspect: false, checks }
+        CheckedRound { round: state.rounds.settled, queue: state.members.queue.clone(), is_suspect: false, checks }
     }
 
     fn health(&mut self) -> Health {
         let state = self.state();
         let checked = self.checked(&state);
         let now_us = self.seconds * 1_000_000;
-        let now_ms = state.meta.stamp_ms + self.seconds % self.round_s * 1_000;
+        let now_ms = state.clock.stamp_ms + self.seconds % self.round_s * 1_000;
         let clock_ms = now_ms + if self.has(AlertCode::ClockOff) { 600_000 } else { 0 };
 
         if self.has(AlertCode::OtherCluster) && self.process.seconds.is_multiple_of(600) {
-            let other = ClusterId { genesis: Genesis([9; 16]), ..state.meta.cluster.clone() }.to_string();
+            let other = ClusterId { genesis: Genesis([9; 16]), ..state.group.cluster.clone() }.to_string();
             (1..=5).for_each(|byte| self.process.other_cluster.note(NodeId([byte; 32]), &other, &state));
         }
 
@@ -337,7 +338,7 @@ impl Scene {
             audit_reports: &process.audit_reports,
             own_term: Some(Term(1)),
         };
-        process.clock.observe(StateTime::of(&state.meta), now_us);
+        process.clock.observe(StateTime::of(&state), now_us);
         let mut health = Health {
             members: (1..=3).map(|number| member(number, Some(true))).collect(),
             leader: Some(NodeId([1; 32])),
@@ -385,7 +386,7 @@ impl Scene {
                 self.process.audit_reports.insert(node, Term(1), report);
             }
 
-            let record = RecordSet::of(state.meta.cluster.genesis, 1..=1);
+            let record = RecordSet::of(state.group.cluster.genesis, 1..=1);
             let stored = if has(AlertCode::RecordsFewCopies) { RecordSet::default() } else { record };
             let is_disk_low = has(AlertCode::ValidatorDiskLow);
             let connected_for = Duration::from_secs(self.process.seconds - connects_at);

@@ -38,7 +38,7 @@ pub(super) struct ValidatorReadings<'a> {
 impl Health {
     pub(super) fn with_validators(self, state: &State, readings: &ValidatorReadings<'_>) -> Self {
         let ValidatorReadings { connected, twins, too_old, is_disk_low, copies, audit_reports, own_term } = readings;
-        let set = state.validators.set.iter();
+        let set = state.records.validators.set.iter();
         let low_disks = set.clone().filter(|row| is_disk_low.get(&row.node) == Some(&true));
 
         let checking = set.clone().filter(|_| state.statement_rounds().is_some());

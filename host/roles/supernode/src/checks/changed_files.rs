@@ -95,7 +95,7 @@ impl ChangedFiles {
         by_super.retain(|(.., counts)| 2 * counts.replies > most_replies);
         let has_any_passed = by_super.iter().any(|(_, has_passed, _)| *has_passed);
 
-        self.streaks.retain(|seat, _| state.meta.seats.iter().any(|row| row.seat == *seat));
+        self.streaks.retain(|seat, _| state.group.seats.iter().any(|row| row.seat == *seat));
         for (seat, has_passed, counts) in &by_super {
             if let Some(path) = counts.mostly_changed() {
                 self.note_failure(*seat, path, has_any_passed);

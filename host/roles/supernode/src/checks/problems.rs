@@ -87,7 +87,7 @@ impl CheckWatch {
             Some(_) => {}
             None => *self = Self::default(),
         }
-        if mode != CheckMode::Off && self.spot_checked != state.meta.spot_checked {
+        if mode != CheckMode::Off && self.spot_checked != state.checks.spot_checked {
             self.note_spot_check(state);
         }
 
@@ -97,7 +97,7 @@ impl CheckWatch {
         let lasting = self.problems.iter().filter(|counted| counted.rounds >= LASTING_ROUNDS);
         problems.extend(lasting.map(|counted| counted.problem.clone()));
 
-        let expects_results = mode != CheckMode::Off && has_component && !state.queue.is_empty();
+        let expects_results = mode != CheckMode::Off && has_component && !state.members.queue.is_empty();
         let lacks_results = expects_results && latest.is_none_or(|checked| checked.checks.seats.is_empty());
         let unknown = latest.filter(|_| expects_results).map_or_else(Vec::new, |checked| self.unknown(state, checked));
         CheckHealth {
@@ -124,7 +124,7 @@ impl CheckWatch {
         }
 
         // A super that restarts has no results, so nothing shows whether its checks work again.
-        for row in state.meta.seats.iter().filter(|row| !has_results(&checked.checks, row.seat)) {
+        for row in state.group.seats.iter().filter(|row| !has_results(&checked.checks, row.seat)) {
             for code in [AlertCode::ChecksVoid, AlertCode::ChecksDisagree] {
                 unknown.push(UnknownProblem { code, about: super_name(state, row.seat) });
             }
@@ -138,7 +138,7 @@ impl CheckWatch {
 
     fn note_spot_check(&mut self, state: &State) {
         let pool_members = state.pool().len();
-        self.spot_checked = state.meta.spot_checked;
+        self.spot_checked = state.checks.spot_checked;
         self.pool_members = Some(pool_members);
         self.problems.retain(|counted| pool_members == 0 || !matches!(counted.problem, CheckProblem::EmptyPool(_)));
     }
@@ -180,7 +180,7 @@ impl CheckWatch {
         self.hidden = hidden;
 
         self.round = checked.round;
-        self.spot_checked = state.meta.spot_checked;
+        self.spot_checked = state.checks.spot_checked;
         self.members = Some(members);
         let expiring = state.queued().filter_map(|(node, member)| state.certificate_expiry(node, member));
         self.expiring_certificates = Some(expiring.count());
@@ -207,7 +207,7 @@ fn missing_checks(state: &State, mode: CheckMode, has_component: bool) -> Option
     }
 
     // A new cluster compiles the component of its config file before its first round.
-    let has_begun = state.meta.settled > RoundId(0);
+    let has_begun = state.rounds.settled > RoundId(0);
     (!has_component && has_begun).then_some(CheckProblem::NoComponent(mode))
 }
 
@@ -305,7 +305,7 @@ fn passes_at_other_address(state: &State, checked: &CheckedRound, columns: &Chec
 
 /// Failures that give no strike because other services show their cause too. In suspect rounds, another alert applies.
 fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<CheckProblem> {
-    if state.meta.suspect {
+    if state.rounds.suspect {
         return None;
     }
 

@@ -57,7 +57,7 @@ impl Checker {
         let seat = group.read(|state| {
             state.running_check().ok_or(SpotError::NoCheck)?;
             own_endpoint(state, &node).ok_or(SpotError::NoService)?;
-            state.meta.seats.iter().find(|row| row.holder.node == own).map(|row| row.seat).ok_or(SpotError::NoSeat)
+            state.group.seats.iter().find(|row| row.holder.node == own).map(|row| row.seat).ok_or(SpotError::NoSeat)
         })?;
         self.inner.spot_limit.lock().admit(node, Instant::now())?;
 
@@ -154,7 +154,7 @@ impl Checker {
 
 /// A walk whose clock begins at 0, with the check and the time limit of the next round.
 fn short_walk(state: &State, nodes: &[NodeId], secret: [u8; 16]) -> Option<CheckWalk> {
-    let open = OpenRound { round: state.meta.settled.next(), term: state.meta.term, base: state.meta.settled };
+    let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
     let mut plan = state.check_plan(open.round)?;
     plan.interval_us = SPACING_US * nodes.len() as u64 + plan.timeout_us + plan.timeout_us / 4;
     Some(CheckWalk::new(plan, &open, nodes.into(), Targets::of(state, nodes), secret, 0).on_request())

@@ -58,7 +58,7 @@ impl<F: Fn(&Reply) -> bool + Send + Sync> Policy for Native<F> {
 async fn job(replies: &[&'static str]) -> Job {
     let mut cluster = TestCluster::new(Settings::default(), replies.len() as u8);
     let streams = ConnectedFollowers::default();
-    let queue = cluster.state.queue.clone();
+    let queue = cluster.state.members.queue.clone();
     let ip = IpAddr::from(Ipv4Addr::LOCALHOST);
 
     for (node, &reply) in queue.iter().zip(replies) {
@@ -70,13 +70,13 @@ async fn job(replies: &[&'static str]) -> Job {
         streams.write(|all| all.insert(*node, stream));
     }
 
-    let meta = &cluster.state.meta;
+    let state = &cluster.state;
     let timeout_us = HANG.as_micros() as u64;
     let policy = Digest::of(b"check");
     let config = "{}".into();
     let interval_us = timeout_us * 5 / 4;
     let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us };
-    let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
+    let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
     Job {
         walk: CheckWalk::new(plan, &open, queue.clone(), Targets::of(&cluster.state, &queue), [7; 16], 0),
         zero: Instant::now(),

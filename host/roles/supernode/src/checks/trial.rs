@@ -62,7 +62,7 @@ impl Trials {
                 let trial = Trial {
                     transport: row.description.transport?,
                     component: component.map(|policy| Component { policy, config: row.config.as_str().into() }),
-                    timeout: Duration::from_millis(state.meta.settings.check_timeout_ms()),
+                    timeout: Duration::from_millis(state.settings.active.check_timeout_ms()),
                 };
                 Some((trial, state.trial_endpoint(&node, service.as_ref(), source), row.description.reasons.clone()))
             });
@@ -101,7 +101,7 @@ impl Checker {
         let source = context.streams.read(|all| all.get(&node).map(|stream| stream.ip));
         let (trial, endpoint) = context.group.read(|state| {
             let profile = &state.members.get(&node)?.profile;
-            let settings = &state.meta.settings;
+            let settings = &state.settings.active;
             let policy =
                 Arc::new(candidate.with_limits(context.policies.limits(state.latest_settings().policy_limits())));
             let trial = Trial {

@@ -43,7 +43,7 @@ async fn a_group_of_one_creates_one_cluster_and_leads_in_a_new_term_at_each_star
     let (group, created, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
     assert!(created);
     let first = group.leadership().borrow().term;
-    let genesis = group.read(|state| state.meta.cluster.clone());
+    let genesis = group.read(|state| state.group.cluster.clone());
     kill(&group, &tasks).await;
 
     let other_genesis =
@@ -52,7 +52,7 @@ async fn a_group_of_one_creates_one_cluster_and_leads_in_a_new_term_at_each_star
     assert!(!created);
     let second = group.leadership().borrow().term;
     assert!(second > first && first > Term(0), "{first} {second}");
-    assert_eq!(group.read(|state| state.meta.cluster.clone()), genesis, "a restart keeps the cluster");
+    assert_eq!(group.read(|state| state.group.cluster.clone()), genesis, "a restart keeps the cluster");
     kill(&group, &tasks).await;
 }
 
@@ -112,7 +112,7 @@ async fn a_failed_commit_stops_the_node_with_a_message() {
     assert_eq!(group.propose(join(1, &group)).await, Err(GroupError::Unknown));
     group.read(|state| {
         assert!(state.members.is_empty(), "uncommitted changes cannot be read");
-        assert_eq!(state.meta.cluster.id, "lab", "the committed state stays readable");
+        assert_eq!(state.group.cluster.id, "lab", "the committed state stays readable");
     });
 
     let why = tasks.wait_until_failed().await;

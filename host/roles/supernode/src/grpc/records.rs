@@ -83,7 +83,7 @@ impl RecordsService {
         let now_ms = self.group.now_ms();
         let leader = self.group.leadership().borrow().leader;
         let (cluster, mut directory) =
-            self.group.read(|state| (state.meta.cluster.clone(), Directory::of(state, now_ms)));
+            self.group.read(|state| (state.group.cluster.clone(), Directory::of(state, now_ms)));
         directory.validators.cut_off =
             leader.is_none_or(|leader| leader == self.key.id() && self.group.problem().is_some());
 
@@ -111,12 +111,12 @@ impl RecordsService {
         }
 
         let answer = self.group.read(|state| {
-            if !state.is_created() || !same_cluster(&cluster, &state.meta.cluster) {
+            if !state.is_created() || !same_cluster(&cluster, &state.group.cluster) {
                 return None;
             }
 
             // Others must not learn who is a member.
-            let may_ask = !state.is_closed() || state.validators.get(&node).is_some();
+            let may_ask = !state.is_closed() || state.records.validators.get(&node).is_some();
             let may_read = |key: &Vec<u8>| {
                 may_ask && key.as_slice().try_into().is_ok_and(|key| state.may_read_records(&NodeId(key)))
             };

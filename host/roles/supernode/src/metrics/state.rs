@@ -43,19 +43,19 @@ impl StateFigures {
         }
 
         let mut figures = Self {
-            settled_round: state.meta.settled.0,
-            leader_term: state.meta.term.0,
-            consecutive_suspect_rounds: state.meta.suspect_rounds,
+            settled_round: state.rounds.settled.0,
+            leader_term: state.group.term.0,
+            consecutive_suspect_rounds: state.rounds.suspect_rounds,
             statement_interval: state.statement_rounds(),
-            statement_round: state.meta.statement.map(|statement| statement.round.0),
-            queue: state.queue.len(),
-            issued: state.meta.issued.0,
+            statement_round: state.ledger.statement.map(|statement| statement.round.0),
+            queue: state.members.queue.len(),
+            issued: state.ledger.issued.0,
             ..Self::default()
         };
 
         for member in state.members.values() {
             if let Some(count) =
-                figures.members.get_mut(usize::from(member.standing_in_force(state.meta.settled).code()))
+                figures.members.get_mut(usize::from(member.standing_in_force(state.rounds.settled).code()))
             {
                 *count += 1;
             }

@@ -41,7 +41,7 @@ impl Watched {
         let node = self.node;
         let state = &self.cluster.state;
         let warnings = self.cluster.warnings(8).all_of(state, &node);
-        let observation = NodeObservation { now_ms: state.meta.stamp_ms, warnings, ..NodeObservation::default() };
+        let observation = NodeObservation { now_ms: state.clock.stamp_ms, warnings, ..NodeObservation::default() };
         let detail = NodeDetail::of(&node, &state.members[&node], &observation, state);
 
         let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
@@ -251,7 +251,7 @@ impl Operated {
                 outcome.events.iter().for_each(|event| events.publish_cluster_event(event, state));
             }
             if state.members[&self.node].hot.strikes == 1 {
-                events.publish_warning(1, state.meta.settled, &self.node, None, "1 of 5 misses");
+                events.publish_warning(1, state.rounds.settled, &self.node, None, "1 of 5 misses");
             }
 
             all.extend(self.members.after_round(state));
@@ -295,7 +295,7 @@ fn failures_that_nobody_is_blamed_for_are_reported() {
     let mut operated = Operated::new();
     operated.cluster.down.extend(operated.cluster.nodes.clone());
     assert_eq!(operated.rounds(5), [Kind::Down; 4]);
-    assert!(operated.cluster.state.meta.suspect);
+    assert!(operated.cluster.state.rounds.suspect);
     operated.cluster.down.clear();
     assert_eq!(operated.rounds(5), [Kind::Up; 4]);
 }
@@ -326,11 +326,11 @@ fn a_node_that_left_weeks_ago_is_no_news_and_neither_is_its_removal() {
 
         let mut members = ReportedMembers::default();
         let mut state = operated.cluster.state;
-        state.meta.settled_ms += days * 86_400_000;
+        state.rounds.for_test().settled_ms += days * 86_400_000;
         let mut all = members.after_round(&state);
 
-        state.members.remove(&operated.node);
-        state.meta.settled = state.meta.settled.next();
+        state.members.for_test().by_key.remove(&operated.node);
+        state.rounds.for_test().settled = state.rounds.settled.next();
         all.extend(members.after_round(&state));
         assert_eq!(Vec::from_iter(all.iter().map(|sent| sent.kind)), expected);
     }
@@ -340,7 +340,7 @@ fn a_node_that_left_weeks_ago_is_no_news_and_neither_is_its_removal() {
 fn reports_continue_after_a_restore_to_an_earlier_round_and_time() {
     let mut operated = Operated::new();
     let mut restored = operated.cluster.clone();
-    restored.state.meta.cluster.genesis.0[0] ^= 1;
+    restored.state.group.for_test().cluster.genesis.0[0] ^= 1;
     operated.rounds(20);
     assert_eq!(operated.fail(4), [Kind::Down]);
     operated.cluster = restored;

@@ -51,7 +51,7 @@ impl MissingPolicy {
         Some(Self {
             digest,
             slot: row.slot,
-            bytes: Arc::clone(state.components.get(&row.component)?),
+            bytes: Arc::clone(state.policies.components.get(&row.component)?),
             config: row.config.clone(),
             environment: Environment::of_candidate(state, &digest),
             was_admitted: seat.is_some_and(|seat| row.ready_seats.contains(&seat)),
@@ -103,7 +103,7 @@ impl PolicyManager {
         self.inner.group.read(|state| {
             let has_slow_active =
                 state.policies.keys().any(|policy| is_active(state, *policy) && !is_quick(state, *policy));
-            has_slow_active || has_slow_file && state.meta.settled.0 == 0
+            has_slow_active || has_slow_file && state.rounds.settled.0 == 0
         })
     }
 
@@ -325,11 +325,11 @@ fn is_active(state: &State, policy: Digest) -> bool {
 }
 
 fn is_quick(state: &State, policy: Digest) -> bool {
-    state.policies.get(&policy).is_some_and(|row| compiles_quickly(state.uploaded_bytes(&row.component)))
+    state.policies.get(&policy).is_some_and(|row| compiles_quickly(state.policies.uploaded_bytes(&row.component)))
 }
 
 fn has_large_component(state: &State, policy: Digest) -> bool {
-    state.policies.get(&policy).is_some_and(|row| is_large(state.uploaded_bytes(&row.component)))
+    state.policies.get(&policy).is_some_and(|row| is_large(state.policies.uploaded_bytes(&row.component)))
 }
 
 fn has_small_component(state: &State, policy: Digest) -> bool {

@@ -179,7 +179,7 @@ impl PolicyManager {
         let group = &self.inner.group;
         // The level normally rises after a round, but the first round needs the file's policies. A single super needs
         // no reports to know what all supers support.
-        if group.read(|state| state.meta.level) < FeatureLevel::NEWEST && self.is_alone() {
+        if group.read(|state| state.settings.level) < FeatureLevel::NEWEST && self.is_alone() {
             let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: group.now_ms() };
             self.propose("raising the feature level", Command::RaiseLevel(raise)).await?;
         }
@@ -239,7 +239,7 @@ impl PolicyManager {
         };
 
         let (is_wanted, settings_version) =
-            self.inner.group.read(|state| (change.ending(state).is_none(), state.meta.settings_version));
+            self.inner.group.read(|state| (change.ending(state).is_none(), state.settings.version));
         if !is_wanted {
             change.end_staging();
         }

@@ -45,7 +45,7 @@ impl PolicyManager {
         let stored: Vec<_> = self.inner.group.read(|state| {
             let checks = state.policies.values().filter(|row| row.slot == Slot::Check);
             checks
-                .filter_map(|row| Some((state.components.get(&row.component).cloned()?, row.config.clone())))
+                .filter_map(|row| Some((state.policies.components.get(&row.component).cloned()?, row.config.clone())))
                 .collect()
         });
 

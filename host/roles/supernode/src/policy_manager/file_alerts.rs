@@ -174,7 +174,7 @@ fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Opt
 
 fn edit_facts(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Edit {
     let name = |node: &NodeId| {
-        state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.display_name())
+        state.group.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.display_name())
     };
     let kind = match (&edit.entry.written, &edit.key) {
         // A new cluster gets the default of a section that its file never had.
@@ -245,7 +245,7 @@ mod tests {
             let change = component.map(|bytes| PendingChange::new(slot, &source, bytes.into(), AuthMethod::File));
 
             let mut state = state.clone();
-            let mut reading = FileReading::new(state.meta.seats[0].holder.node, &[]);
+            let mut reading = FileReading::new(state.group.seats[0].holder.node, &[]);
             reading.entries.clear();
             for policy in
                 [state.slot(slot).row.active, change.as_ref().map(|change| change.policy)].into_iter().flatten()
@@ -254,7 +254,7 @@ mod tests {
                 reading.entries.insert(FileKey::Policy(slot), FileEntry { written: value.clone(), effective: value });
                 let mut report = testing::decision(Operation::ReadFile(Box::new(reading.clone())), "config file", 0);
                 report.by = AuthMethod::File;
-                state.apply(LogIndex(state.meta.applied.0 + 1), &kernel::Command::Operate(report)).reply.unwrap();
+                state.apply(LogIndex(state.group.applied.0 + 1), &kernel::Command::Operate(report)).reply.unwrap();
             }
 
             let policies = BTreeMap::from([(slot, FilePolicy { source, change, result, settings_version: 0 })]);

@@ -34,14 +34,44 @@ pub(super) struct PendingChange {
     /// The component, to stage it again if the candidate expires or is displaced.
     bytes: Arc<[u8]>,
     by: AuthMethod,
-    /// What the last attempt waited for; `None` before the first attempt.
-    obstacle: Option<Obstacle>,
-    /// The last settled round when the cluster last rejected a step.
-    rejected_in: Option<RoundId>,
-    /// The last verdict, if it made the edit of a config file wait.
-    held: Option<HeldVerdict>,
-    /// The task that stages a slow component. It ends with the last copy of this change.
-    staging: Arc<Mutex<Option<AbortOnDropHandle<StagingResult>>>>,
+    last_attempt: Attempt,
+    verdict: Verdict,
+    /// The copies of a change share it, so its task ends with the last of them.
+    staging: Arc<Mutex<Staging>>,
+}
+
+/// What to do next for a change.
+enum Step {
+    /// Nothing can be proposed now.
+    Report(ProposalResult),
+    Stage,
+    AskForVerdict,
+    Activate,
+}
+
+#[derive(Clone)]
+enum Attempt {
+    NotRejected,
+    /// Each rejection is an entry in the log, so the step is repeated only after the next round.
+    Rejected {
+        settled: RoundId,
+        why: String,
+    },
+}
+
+/// The verdict on the edit of a config file. It outlasts the candidate, which may be displaced and staged again.
+#[derive(Clone)]
+enum Verdict {
+    NoConcerns,
+    Held(HeldVerdict),
+}
+
+/// A slow component is staged in a task of its own, so that other changes go on.
+#[derive(Default)]
+enum Staging {
+    #[default]
+    Idle,
+    Running(AbortOnDropHandle<StagingResult>),
 }
 
 /// The concerns that make an edit wait, and the state in which they were found.
@@ -57,7 +87,7 @@ impl HeldVerdict {
     /// harmful policy must not pass in the one round that happens to suit it.
     fn is_current(&self, state: &State) -> bool {
         let has_result = self.concerns.iter().any(|concern| concern.kind != ConcernKind::NoResult);
-        self.settings_version == state.meta.settings_version && (has_result || self.settled == state.meta.settled)
+        self.settings_version == state.settings.version && (has_result || self.settled == state.rounds.settled)
     }
 }
 
@@ -70,9 +100,8 @@ impl PendingChange {
             source: source.clone(),
             bytes,
             by,
-            obstacle: None,
-            rejected_in: None,
-            held: None,
+            last_attempt: Attempt::NotRejected,
+            verdict: Verdict::NoConcerns,
             staging: Arc::default(),
         }
     }
@@ -83,7 +112,7 @@ impl PendingChange {
 
     /// Stops staging a component that nobody wants any more.
     pub fn end_staging(&self) {
-        *self.staging.lock() = None;
+        *self.staging.lock() = Staging::Idle;
     }
 
     /// The result if the slot has the policy, or if the file no longer asks for it.
@@ -99,26 +128,41 @@ impl PendingChange {
         }
     }
 
-    /// The result if the state leaves nothing to propose; `None` = the policy must be staged or activated.
-    fn result_in(&mut self, state: &State) -> Option<ProposalResult> {
+    fn next_step(&self, state: &State) -> Step {
         if let Some(ending) = self.ending(state) {
-            return Some(ending);
+            return Step::Report(ending);
         }
-        // Each rejection is an entry in the log, so a rejected step is repeated only once a round.
-        let rejection = self.obstacle.clone().filter(|_| self.rejected_in == Some(state.meta.settled));
-        let obstacle = rejection.or_else(|| Obstacle::of(state, self.slot, self.policy));
-        let obstacle = obstacle.or_else(|| self.concerns_in(state))?;
-        Some(self.wait_for(obstacle))
+        if let Some(obstacle) = self.obstacle_in(state) {
+            return Step::Report(self.waiting_for(obstacle));
+        }
+
+        let is_staged = state.policies.get(&self.policy).is_some_and(|row| row.slot == self.slot);
+        if !is_staged || matches!(*self.staging.lock(), Staging::Running(_)) {
+            return Step::Stage;
+        }
+
+        // The founder's first file is exempt: there is no other policy to keep, and no node to harm.
+        let needs_verdict = self.by == AuthMethod::File && !state.lacks_first_policy(self.slot);
+        if needs_verdict { Step::AskForVerdict } else { Step::Activate }
+    }
+
+    fn obstacle_in(&self, state: &State) -> Option<Obstacle> {
+        if let Attempt::Rejected { settled, why } = &self.last_attempt
+            && *settled == state.rounds.settled
+        {
+            return Some(Obstacle::FailedStep(why.clone()));
+        }
+        Obstacle::of(state, self.slot, self.policy).or_else(|| self.concerns_in(state))
     }
 
     /// `None` also if the candidate has been removed. It must be staged again, so that an operator can confirm it.
     fn concerns_in(&self, state: &State) -> Option<Obstacle> {
-        let held = self.held.as_ref().filter(|held| held.is_current(state))?;
-        state.policies.contains_key(&self.policy).then(|| Obstacle::Concerns(held.concerns.clone()))
+        let Verdict::Held(held) = &self.verdict else { return None };
+        let applies = held.is_current(state) && state.policies.contains_key(&self.policy);
+        applies.then(|| Obstacle::Concerns(held.concerns.clone()))
     }
 
-    fn wait_for(&mut self, obstacle: Obstacle) -> ProposalResult {
-        self.obstacle = Some(obstacle.clone());
+    const fn waiting_for(&self, obstacle: Obstacle) -> ProposalResult {
         ProposalResult::Waiting(Waiting { slot: self.slot, policy: self.policy, obstacle })
     }
 
@@ -145,20 +189,15 @@ impl PolicyManager {
 
     async fn stage_and_activate(&self, change: &mut PendingChange) -> Result<ProposalResult, PolicyError> {
         let group = &self.inner.group;
-        let slot = change.slot;
-        let policy = change.policy;
-        if let Some(result) = group.read(|state| change.result_in(state)) {
+        if let Step::Report(result) = group.read(|state| change.next_step(state)) {
             return Ok(result);
         }
 
         // A super that is behind must not stage an edit that has ended.
         group.linearizable().await?;
-        let needs_staging = group.read(|state| {
-            change.ending(state).is_none() && state.policies.get(&policy).is_none_or(|row| row.slot != slot)
-        });
-        if needs_staging || change.staging.lock().is_some() {
+        if matches!(group.read(|state| change.next_step(state)), Step::Stage) {
             match self.stage_change(change).await.transpose()? {
-                None => return Ok(change.wait_for(Obstacle::Compiling)),
+                None => return Ok(change.waiting_for(Obstacle::Compiling)),
                 Some(Err(findings)) => return Ok(change.refused(lines(&findings))),
                 Some(Ok(_)) => {}
             }
@@ -166,26 +205,25 @@ impl PolicyManager {
 
         // This super's own acknowledgement may complete the majority.
         group.linearizable().await?;
-        if let Some(result) = group.read(|state| change.result_in(state)) {
-            return Ok(result);
+        match group.read(|state| change.next_step(state)) {
+            Step::Report(result) => Ok(result),
+            Step::Stage => Err(displaced()),
+            Step::AskForVerdict => match Box::pin(self.ask_for_verdict(change)).await? {
+                Some(obstacle) => Ok(change.waiting_for(obstacle)),
+                None => self.activate_change(change).await,
+            },
+            Step::Activate => self.activate_change(change).await,
         }
+    }
 
-        // The founder's first file is exempt: there is no other policy to keep, and no node to harm.
-        if change.by == AuthMethod::File
-            && !group.read(|state| state.lacks_first_policy(slot))
-            && let Some(obstacle) = Box::pin(self.ask_for_verdict(change)).await?
-        {
-            return Ok(change.wait_for(obstacle));
-        }
-
-        let described = group.read(|state| {
+    async fn activate_change(&self, change: &PendingChange) -> Result<ProposalResult, PolicyError> {
+        let PendingChange { slot, policy, .. } = *change;
+        let described = self.inner.group.read(|state| {
             let row = state.policies.get(&policy)?;
             let name = format!("{} {}", row.description.name, row.description.version);
             Some((name, Box::new(state.handover_to(slot, policy, row.schema(), Switch::Activation))))
         });
-        let Some((name, handover)) = described else {
-            return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });
-        };
+        let (name, handover) = described.ok_or_else(displaced)?;
 
         let operation = Operation::Activate { slot, policy, round: None };
         let reply = self.operate(change.by, &change.source.component.to_string(), operation).await?;
@@ -201,22 +239,19 @@ impl PolicyManager {
             return Ok(Some(Obstacle::Compiling));
         }
 
-        let (settled, settings_version) =
-            self.inner.group.read(|state| (state.meta.settled, state.meta.settings_version));
-        let Some(candidate) = self.candidate(change.policy).await else {
-            return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });
-        };
+        let (settled, settings_version) = self.inner.group.read(|state| (state.rounds.settled, state.settings.version));
+        let candidate = self.candidate(change.policy).await.ok_or_else(displaced)?;
         let mut concerns = self.assess(&candidate).await?.verdict.concerns;
         concerns.retain(PolicyConcern::stops_change);
         if concerns.is_empty() {
             return Ok(None);
         }
 
-        change.held = Some(HeldVerdict { concerns: concerns.clone(), settled, settings_version });
+        change.verdict = Verdict::Held(HeldVerdict { concerns: concerns.clone(), settled, settings_version });
         Ok(Some(Obstacle::Concerns(concerns)))
     }
 
-    /// `None` while a slow component is staged in a task of its own, so that other changes go on.
+    /// `None` while a slow component is still being staged.
     async fn stage_change(&self, change: &PendingChange) -> Option<StagingResult> {
         let manager = self.clone();
         let PendingChange { slot, source, bytes, by, .. } = change.clone();
@@ -226,9 +261,14 @@ impl PolicyManager {
         }
 
         let mut staging = change.staging.lock();
-        let task = staging.get_or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(stage)));
-        let ended = task.now_or_never()?;
-        *staging = None;
+        let mut task = match std::mem::take(&mut *staging) {
+            Staging::Idle => AbortOnDropHandle::new(tokio::spawn(stage)),
+            Staging::Running(task) => task,
+        };
+        let Some(ended) = (&mut task).now_or_never() else {
+            *staging = Staging::Running(task);
+            return None;
+        };
         Some(ended.unwrap_or(Err(PolicyError::Compiler)))
     }
 
@@ -240,10 +280,16 @@ impl PolicyManager {
                 return Ok(change.refused(vec![error.to_string()]));
             }
             PolicyError::Rejected { .. } => {
-                change.rejected_in = Some(self.inner.group.read(|state| state.meta.settled));
+                let settled = self.inner.group.read(|state| state.rounds.settled);
+                change.last_attempt = Attempt::Rejected { settled, why: error.to_string() };
             }
             PolicyError::Group(_) | PolicyError::History(_) => {}
         }
-        Ok(change.wait_for(Obstacle::FailedStep(error.to_string())))
+        Ok(change.waiting_for(Obstacle::FailedStep(error.to_string())))
     }
+}
+
+/// Another candidate has taken the policy's place since it was staged.
+const fn displaced() -> PolicyError {
+    PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy }
 }

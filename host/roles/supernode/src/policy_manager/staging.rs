@@ -168,7 +168,7 @@ impl PolicyManager {
             return Ok(());
         }
         let what = format!("the policy: it needs feature level {}; upgrade all supers first", feature.level());
-        Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
+        Err(PolicyError::Rejected { step: "staging", reject: Rejection::malformed(what) })
     }
 
     /// Checks a component for admission, without changing anything. Only `declare_public` admits a check with a new
@@ -251,7 +251,7 @@ impl PolicyManager {
 
 pub(super) fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {
     let what = format!("unexpected reply to {step}: {reply:?}");
-    PolicyError::Rejected { step, reject: Rejection::Malformed { what } }
+    PolicyError::Rejected { step, reject: Rejection::malformed(what) }
 }
 
 pub(super) fn digest_of(bytes: &[u8], config: &str) -> Digest {

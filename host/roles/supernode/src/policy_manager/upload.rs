@@ -35,7 +35,7 @@ impl PolicyManager {
 
         // History looks for a large component after each first piece, so that piece is not repeated. The last byte is
         // always sent, because a piece keeps an unused component from being dropped.
-        let received = self.inner.group.read(|state| state.uploaded_bytes(&component));
+        let received = self.inner.group.read(|state| state.policies.uploaded_bytes(&component));
         if received > 0 && is_large(bytes.len()) {
             offset = self.follow_other_upload(component, received, bytes.len()).await.min(bytes.len() - 1);
         }
@@ -68,7 +68,7 @@ impl PolicyManager {
     async fn follow_other_upload(&self, component: Digest, mut offset: usize, size: usize) -> usize {
         while offset < size {
             tokio::time::sleep(IDLE_TIME).await;
-            let received = self.inner.group.read(|state| state.uploaded_bytes(&component));
+            let received = self.inner.group.read(|state| state.policies.uploaded_bytes(&component));
             if received <= offset {
                 break;
             }

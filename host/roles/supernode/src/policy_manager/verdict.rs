@@ -42,7 +42,8 @@ impl Candidate {
 
         let mut builds = vec![self.digest];
         for (digest, other) in state.policies.iter().filter(|(_, other)| other.config == self.row.config) {
-            let other_revision = state.components.get(&other.component).and_then(|bytes| policy::revision_of(bytes));
+            let other_revision =
+                state.policies.components.get(&other.component).and_then(|bytes| policy::revision_of(bytes));
             if revision.is_some() && revision == other_revision
                 || is_builtin && builtin::is_any_version(name, &other.component)
             {
@@ -77,7 +78,7 @@ impl PolicyManager {
 
         self.inner.group.read(|state| {
             let row = state.policies.get(&digest)?.clone();
-            let component = Arc::clone(state.components.get(&row.component)?);
+            let component = Arc::clone(state.policies.components.get(&row.component)?);
             Some(Box::new(Candidate { digest, row, component, policy: self.prepared_for_trial(state, &digest) }))
         })
     }

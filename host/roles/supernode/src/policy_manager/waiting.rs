@@ -47,7 +47,7 @@ impl Obstacle {
                 Some(Self::Approvers { signed, needed, missing })
             }
             Err(Rejection::NotReady { missing }) => {
-                let all = state.meta.seats.len();
+                let all = state.group.seats.len();
                 Some(Self::Supers { ready: all - missing.len(), all })
             }
             Err(Rejection::ValidatorsNotReady { ready, needed }) => Some(Self::Validators { ready, needed }),

@@ -164,7 +164,7 @@ impl Hub {
         }
 
         let is_open = self.inner.group.read(|state| {
-            let open = state.batches.get(&batch).filter(|_| state.record_index.pending.contains(&batch));
+            let open = state.records.batches.get(&batch).filter(|_| state.records.index.pending.contains(&batch));
             open.is_some_and(|batch| batch.attempt == attempt)
         });
         if is_open {
@@ -186,7 +186,7 @@ impl Hub {
 
     /// The validators that this super refuses, because their release is too old.
     pub(crate) fn too_old(&self) -> BTreeSet<NodeId> {
-        let set = self.inner.group.read(|state| state.validators.keys());
+        let set = self.inner.group.read(|state| state.records.validators.keys());
         let mut too_old = self.inner.too_old.lock();
         too_old.retain(|node| set.contains(node));
         too_old.clone()
@@ -195,7 +195,7 @@ impl Hub {
     /// When the last message arrived from each validator of the set that has sent any to this process.
     pub(crate) fn last_messages(&self, state: &kernel::State) -> Vec<Instant> {
         let mut all = self.inner.last_messages.lock();
-        all.retain(|node, _| state.validators.get(node).is_some());
+        all.retain(|node, _| state.records.validators.get(node).is_some());
         all.values().copied().collect()
     }
 
@@ -218,10 +218,11 @@ impl Hub {
 
         let (cluster, validator) = group.read(|state| {
             let validator = state
+                .records
                 .validators
                 .get(&node)
                 .map(|row| (row.has_connected, state.lost_attempts(row, hello.lost.as_ref())));
-            (state.meta.cluster.clone(), validator)
+            (state.group.cluster.clone(), validator)
         });
 
         if cluster.id.is_empty() {
@@ -317,7 +318,7 @@ impl Hub {
             FromValidator::Seal(seal) => {
                 let batch = seal.batch;
                 let is_sealed =
-                    group.read(|state| state.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
+                    group.read(|state| state.records.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
                 if is_sealed {
                     return;
                 }
@@ -368,7 +369,7 @@ impl Hub {
         }
 
         let validator = evidence.validator;
-        if group.read(|state| state.validators.get(&validator).is_none()) {
+        if group.read(|state| state.records.validators.get(&validator).is_none()) {
             return;
         }
 
@@ -439,7 +440,7 @@ impl Hub {
             let mut batches = SharedBatches::new();
             let mut dropped = Vec::new();
             for (node, stream) in attached.iter_mut() {
-                if state.validators.get(node).is_none() || !stream.send_updates(state, leads, &mut batches) {
+                if state.records.validators.get(node).is_none() || !stream.send_updates(state, leads, &mut batches) {
                     dropped.push(*node);
                 }
             }
@@ -452,17 +453,18 @@ impl Hub {
             let newly_stuck: Vec<u64> = self.inner.collectors.lock().stuck().collect();
             let mut stuck = self.inner.stuck.lock();
             stuck.extend(newly_stuck);
-            stuck.retain(|batch| state.record_index.pending.contains(batch));
-            self.inner.unsealed.lock().retain(|batch, _| state.record_index.pending.contains(batch));
+            stuck.retain(|batch| state.records.index.pending.contains(batch));
+            self.inner.unsealed.lock().retain(|batch, _| state.records.index.pending.contains(batch));
 
-            metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
-            (steps, state.meta.settings.turn_ms)
+            metrics.records_pending.set(i64::try_from(state.records.index.pending.len()).unwrap_or(i64::MAX));
+            (steps, state.settings.active.turn_ms)
         });
 
         for step in steps {
             match step {
                 CollectorStep::Assign { batch, validator } => {
-                    let attempt = self.inner.group.read(|state| state.batches.get(&batch).map_or(0, |b| b.attempt));
+                    let attempt =
+                        self.inner.group.read(|state| state.records.batches.get(&batch).map_or(0, |b| b.attempt));
                     if let Some(stream) = attached.get(&validator) {
                         // If the queue is full, the collector does not answer in time, and another one is assigned.
                         let _sent = stream.out.try_send(ToValidator::BecomeCollector { batch, attempt });

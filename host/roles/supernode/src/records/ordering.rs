@@ -82,7 +82,7 @@ impl RecordOrderer {
         self.check_forwarder(&by)?;
         self.check_validators_heard()?;
         let (batch_records, batch_bytes) = self.group.read(|state| {
-            (state.meta.settings.batch_records.max(1) as usize, state.meta.settings.batch_bytes as usize)
+            (state.settings.active.batch_records.max(1) as usize, state.settings.active.batch_bytes as usize)
         });
         let (forward, submitted) = self.check(forwarded_records).await?;
         let forward = Arc::new(forward);
@@ -128,7 +128,7 @@ impl RecordOrderer {
         self.group.read(|state| {
             let member =
                 state.members.get(by).map(|member| !member.hot.queue_state.is_out() && state.check_key(by).is_ok());
-            if member == Some(true) || state.validators.get(by).is_some() {
+            if member == Some(true) || state.records.validators.get(by).is_some() {
                 return Ok(());
             }
 
@@ -153,7 +153,7 @@ impl RecordOrderer {
         &self,
         forwarded_records: ForwardedRecords,
     ) -> Result<(Forward, Vec<SubmittedRecord>), RecordRejection> {
-        let cluster = self.group.read(|state| state.meta.cluster.clone());
+        let cluster = self.group.read(|state| state.group.cluster.clone());
         let now_ms = self.group.now_ms();
         let permit = Arc::clone(&self.checks).acquire_owned().await;
         let permit = permit.map_err(|_| RecordRejection::new(RejectionCode::Stopping, "this super is stopping"))?;
@@ -196,7 +196,7 @@ async fn order_all(group: Group, chunks: mpsc::Receiver<ForwardChunk>, stop: Can
     let mut batcher = Batcher::new(chunks, IN_FLIGHT, |chunk| (chunk.records.len(), chunk.bytes));
     let limits = || {
         group.read(|state| {
-            let settings = &state.meta.settings;
+            let settings = &state.settings.active;
             BatchLimits {
                 records: usize::try_from(settings.batch_records).unwrap_or(usize::MAX),
                 bytes: usize::try_from(settings.batch_bytes).unwrap_or(usize::MAX),
@@ -221,7 +221,7 @@ async fn order_all(group: Group, chunks: mpsc::Receiver<ForwardChunk>, stop: Can
 /// Waits until a batch is sealed.
 async fn wait_until_sealed(group: &Group, batch: u64) {
     let mut applied = group.applied();
-    while group.read(|state| state.record_index.pending.contains(&batch)) {
+    while group.read(|state| state.records.index.pending.contains(&batch)) {
         if applied.changed().await.is_err() {
             return;
         }

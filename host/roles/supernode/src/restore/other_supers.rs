@@ -25,7 +25,7 @@ pub(super) fn pinned(key: NodeId, address: &str) -> Option<PeerAddress> {
 }
 
 pub(super) fn of_state(state: &State) -> Vec<PeerAddress> {
-    state.meta.seats.iter().filter_map(|row| pinned(row.holder.node, &row.holder.address)).collect()
+    state.group.seats.iter().filter_map(|row| pinned(row.holder.node, &row.holder.address)).collect()
 }
 
 pub(super) enum GroupState {

@@ -136,7 +136,7 @@ pub(super) fn check_payouts_are_kept(
 /// Says what an operator may overlook when rejecting these states, of which the first is the newest.
 fn warn_about_rejection(backup: &State, rejected: &[State], warnings: &mut Vec<String>) {
     let Some(newest) = rejected.first() else { return };
-    let incarnations = |state: &State| [state.ancestors(), &[state.meta.cluster.genesis]].concat();
+    let incarnations = |state: &State| [state.ancestors(), &[state.group.cluster.genesis]].concat();
     let of_backup = incarnations(backup);
 
     // After the restore of a wrong file, the cluster's own state is in the folder before.
@@ -145,11 +145,11 @@ fn warn_about_rejection(backup: &State, rejected: &[State], warnings: &mut Vec<S
         return warnings.push(format!(
             "the backup is of another cluster than the data folder, which has {}; if it is the wrong file, do not start \
              this super, and restore the right one",
-            newest.meta.cluster
+            newest.group.cluster
         ));
     };
     if !is_related(&newest) {
-        warnings.push(format!("this replaces {} with the cluster of an older data folder", newest.meta.cluster));
+        warnings.push(format!("this replaces {} with the cluster of an older data folder", newest.group.cluster));
     }
 
     let kept = backup.payout_fingerprints();
@@ -176,7 +176,7 @@ fn read_folder(
 ) -> Result<FolderContents<SurvivingFiles>, String> {
     let later = read_files(folder, warnings)?;
     if !later.state.complements(backup) {
-        return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
+        return Err(format!("its state of {} is not a later one than the backup's", later.state.group.cluster));
     }
 
     let mut payout_rows = BTreeMap::new();

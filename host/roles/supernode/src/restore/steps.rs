@@ -50,7 +50,8 @@ impl Restoration<'_> {
         let surviving = read_previous(&base.state, self.options.previous, &config.data_dir, &mut self.warnings)?;
         open_sets.extend(surviving.iter().flat_map(|folder| &folder.open_sets));
         let surviving = surviving.map(|folder| folder.contents);
-        let dropped_validators = if surviving.is_none() { base.state.validators.set.clone() } else { Vec::new() };
+        let dropped_validators =
+            if surviving.is_none() { base.state.records.validators.set.clone() } else { Vec::new() };
 
         // 3. Commands start the new incarnation and recover the later changes, so an audit derives the same state.
         let (cluster, other_supers) = self.write_incarnation(&draft, &base, surviving, open_sets)?;
@@ -60,18 +61,18 @@ impl Restoration<'_> {
         let replaced = self.replace_data(draft.close())?;
 
         // 5. The cluster is restored, so any further problem is only a warning.
-        server::write_identity(&config.data_dir, &cluster.meta.cluster, self.founder.node);
+        server::write_identity(&config.data_dir, &cluster.group.cluster, self.founder.node);
         let archived = self.tidy_old_folders();
 
         Ok(Restored {
-            cluster: cluster.meta.cluster.clone(),
+            cluster: cluster.group.cluster.clone(),
             from: backup.cluster().clone(),
             backup: Contents::of(&base.state),
             records: base.state.records_to_back_up(),
             snapshot_bytes: backup.len(),
             contents: Contents::of(&cluster),
             dropped_validators,
-            round: cluster.meta.settled,
+            round: cluster.rounds.settled,
             node: self.founder.node,
             report: RestoreStatus::of(&cluster).unconfirmed,
             warnings: self.warnings,
@@ -105,7 +106,7 @@ impl Restoration<'_> {
         draft.replay(&mut state, logged)?;
 
         let stored_index = last_applied.applied.map_or(0, |applied| applied.index);
-        let last_index = LogIndex(stored_index.max(state.meta.applied.0));
+        let last_index = LogIndex(stored_index.max(state.group.applied.0));
         Ok(Base { state, last_index })
     }
 

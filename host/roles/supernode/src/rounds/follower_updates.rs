@@ -99,7 +99,7 @@ impl Supernode {
 
     /// Handles the merged checks of a settled round.
     pub(super) fn handle_checked(&mut self, checked: &Arc<CheckedRound>) {
-        let (mode, settled) = self.group.read(|state| (state.check_mode(), state.meta.settled));
+        let (mode, settled) = self.group.read(|state| (state.check_mode(), state.rounds.settled));
         self.checker.set_latest((mode != CheckMode::Off).then(|| Arc::clone(checked)));
         if checked.round >= settled {
             self.updates.awaiting_checks_us = None;
@@ -207,7 +207,7 @@ impl Supernode {
 
     /// Disconnects the followers whose version is no longer accepted.
     pub(super) fn close_outdated(&mut self) {
-        let range = self.group.read(|state| state.meta.settings.accept_versions.clone());
+        let range = self.group.read(|state| state.settings.active.accept_versions.clone());
         let outdated = self.followers.iter().filter(|(_, link)| !range.accepts(link.version));
         let outdated: Vec<_> = outdated.map(|(node, link)| (*node, link.version)).collect();
         for (node, version) in outdated {
@@ -227,7 +227,7 @@ fn stream_action(
         Ok(status) => status,
         Err(refusal) => return StreamAction::Close(refusal),
     };
-    if warnings.round < state.meta.settled && state.members.get(node).is_some_and(|member| state.is_missing(member)) {
+    if warnings.round < state.rounds.settled && state.members.get(node).is_some_and(|member| state.is_missing(member)) {
         return StreamAction::AwaitWarning;
     }
 

@@ -278,7 +278,7 @@ impl Supernode {
         let (welcome, requires_declared_port) = self.group.read(|state| {
             (
                 state.welcome(spread_ms, now_ms, self.updates.public_url.clone()),
-                state.meta.settings.requires_declared_port(),
+                state.settings.active.requires_declared_port(),
             )
         });
 

@@ -130,7 +130,7 @@ impl Supernode {
             let step = self.group.read(|state| {
                 self.observer.store_queue(state);
                 let step = leader_rounds.step(now_us, state);
-                self.leading.due_us = leader_rounds.next_due_us(state.meta.settled);
+                self.leading.due_us = leader_rounds.next_due_us(state.rounds.settled);
                 step
             });
 
@@ -251,7 +251,7 @@ impl Supernode {
 
     fn super_names(&self, keys: &[NodeId]) -> String {
         self.group.read(|state| {
-            let rows = state.meta.seats.iter().filter(|row| keys.contains(&row.holder.node));
+            let rows = state.group.seats.iter().filter(|row| keys.contains(&row.holder.node));
             rows.map(|row| row.holder.display_name()).collect::<Vec<_>>().join(", ")
         })
     }
@@ -339,7 +339,7 @@ impl Supernode {
         let retry_us = self.now_us().saturating_add(RETRY_US);
         if let Some(leader_rounds) = &mut self.leading.rounds {
             leader_rounds.retry_settlement(round, retry_us);
-            let settled = self.group.read(|state| state.meta.settled);
+            let settled = self.group.read(|state| state.rounds.settled);
             self.leading.due_us = leader_rounds.next_due_us(settled);
         }
     }

@@ -189,7 +189,7 @@ impl Supernode {
         let (observer, updates, accepted_versions) = context.group.read(|state| {
             let observer = Observer::new(node, state, context.gate.overloaded());
             let updates = FollowerUpdates::new(state, context.warnings, context.public_url);
-            (observer, updates, state.meta.settings.accept_versions.to_string())
+            (observer, updates, state.settings.active.accept_versions.to_string())
         });
 
         Self {
@@ -356,7 +356,7 @@ impl Supernode {
     /// Handles a change of the applied state.
     fn handle_applied(&mut self) {
         let (versions, welcome_content) =
-            self.group.read(|state| (state.meta.settings.accept_versions.to_string(), WelcomeContent::of(state)));
+            self.group.read(|state| (state.settings.active.accept_versions.to_string(), WelcomeContent::of(state)));
         self.update_welcome(welcome_content);
 
         // A change of the accepted versions applies at once.

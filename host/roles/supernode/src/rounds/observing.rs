@@ -68,7 +68,7 @@ impl Machine for ThisMachine<'_> {
     }
 
     fn spread_ms(&self) -> u64 {
-        self.group.read(|state| self.reception.load(self.followers, state.meta.settings.interval_ms).spread_ms(state))
+        self.group.read(|state| self.reception.load(self.followers, state.settings.active.interval_ms).spread_ms(state))
     }
 
     fn rejected_handshakes(&self) -> u64 {
@@ -192,7 +192,7 @@ impl Supernode {
         }
 
         self.metrics.loop_lag_ms.set(i64::try_from(partial.lag_ms).unwrap_or(i64::MAX));
-        let is_lagging = self.group.read(|state| is_lagging(partial.lag_ms, &state.meta.settings));
+        let is_lagging = self.group.read(|state| is_lagging(partial.lag_ms, &state.settings.active));
         self.load_watch.note_round(is_lagging.then_some(partial.lag_ms));
 
         let missed = partial.pinged.count().saturating_sub(partial.answered.count());

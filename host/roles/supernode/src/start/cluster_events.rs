@@ -26,7 +26,7 @@ pub(super) async fn publish_cluster_events(
 ) {
     let mut cluster_events = group.events();
     let mut causes = 0;
-    let mut fee = group.read(|state| RecordFee::of(&state.meta.tariff));
+    let mut fee = group.read(|state| RecordFee::of(&state.policies.tariff));
 
     loop {
         let event = tokio::select! {
@@ -72,7 +72,7 @@ pub(super) async fn publish_cluster_events(
 
 /// A config file swaps policies without a command that could warn.
 fn log_changed_fee(group: &Group, known: &mut RecordFee) {
-    let fee = group.read(|state| RecordFee::of(&state.meta.tariff));
+    let fee = group.read(|state| RecordFee::of(&state.policies.tariff));
     if fee != *known {
         tracing::info!("the fee for a record has changed from {known} to {fee}");
         *known = fee;
@@ -86,7 +86,7 @@ fn is_first_setup(event: &ClusterEvent, state: &State) -> bool {
         || matches!(event, ClusterEvent::Changed(change)
             if change.by == Some(AuthMethod::File) || change.about() == Some(ChangeSubject::FeatureLevel));
     // The feature level rises after the first round.
-    is_setup && state.meta.settled.0 <= 1
+    is_setup && state.rounds.settled.0 <= 1
 }
 
 fn count_cluster_event(event: &ClusterEvent, group: &Group, metrics: &SuperMetrics) {

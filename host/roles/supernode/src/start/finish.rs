@@ -120,7 +120,7 @@ impl Startup {
         addresses::warn_missing_supers(&part.group, part.node, &replica.addresses.others);
 
         if let Some(marker) = &replica.marker {
-            let cluster = part.group.read(|state| state.meta.cluster.clone());
+            let cluster = part.group.read(|state| state.group.cluster.clone());
             marker.write(&cluster.to_string());
             // A super that knows others waits for them, instead of creating a cluster.
             if let Some((warning, hint)) = marker.missing_warning().filter(|_| replica.addresses.is_alone()) {
@@ -138,7 +138,7 @@ impl Startup {
         let group = &self.part.group;
         let mut leadership = group.leadership();
         loop {
-            let mut others = group.read(|state| state.meta.seats.clone());
+            let mut others = group.read(|state| state.group.seats.clone());
             others.retain(|row| row.holder.node != self.part.node);
             others.sort_by_key(|row| !row.reported);
 
@@ -196,7 +196,7 @@ impl Startup {
     async fn update_own_address(&self) {
         let ours = self.part.node;
         let address = &self.replica.addresses.address;
-        let before = self.part.group.read(|state| match state.meta.seats.as_slice() {
+        let before = self.part.group.read(|state| match state.group.seats.as_slice() {
             [row] if row.holder.node == ours => Some(row.holder.address.clone()),
             _ => None,
         });
@@ -246,7 +246,7 @@ fn check_founder_policies(group: &Group, reload: &ReloadResult) -> anyhow::Resul
 /// Logs what an operator needs to know about a super that has started.
 fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAddr, created: bool) {
     let (cluster, settled, members) =
-        part.group.read(|state| (state.meta.cluster.to_string(), state.meta.settled.0, state.queue.len()));
+        part.group.read(|state| (state.group.cluster.to_string(), state.rounds.settled.0, state.members.queue.len()));
     let message = if created { "created a new cluster" } else { "opened the existing cluster" };
     let public_url = part.public_url.as_deref();
     tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");

@@ -164,7 +164,7 @@ pub(super) fn announce_to_supers(base: &Base, group: Group, info: NodeInfo) {
 
 /// The addresses of the other supers.
 fn other_supers(state: &State, node: NodeId) -> Vec<PeerAddress> {
-    let others = state.meta.seats.iter().map(|row| &row.holder).filter(|holder| holder.node != node);
+    let others = state.group.seats.iter().map(|row| &row.holder).filter(|holder| holder.node != node);
     let address = |holder: &Super| {
         let address = parse_address(&holder.address).ok()?;
         Some(PeerAddress { key: Some(holder.node), ..address })

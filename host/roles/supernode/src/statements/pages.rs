@@ -140,7 +140,7 @@ mod tests {
 
         let mut recent = RecentPages::default();
         let start = Position { applied: LogIndex(0), settled: RoundId(0), takes_outlines: true };
-        let end = Position { applied: cluster.state.meta.applied, settled: cluster.state.meta.settled, ..start };
+        let end = Position { applied: cluster.state.group.applied, settled: cluster.state.rounds.settled, ..start };
         let first = recent.after(start, &store).unwrap();
         assert_eq!(recent.after(end, &store).unwrap(), []);
 
@@ -167,8 +167,8 @@ mod tests {
     fn only_a_validator_that_takes_no_outlines_gets_the_records_again() {
         let store = Store::open(&Disk::memory(), u64::MAX).unwrap();
         let mut cluster = TestCluster::new(Settings::default(), 3);
-        let meta = &cluster.state.meta;
-        let start = Position { applied: meta.applied, settled: meta.settled, takes_outlines: true };
+        let state = &cluster.state;
+        let start = Position { applied: state.group.applied, settled: state.rounds.settled, takes_outlines: true };
 
         let records = [1, 2, 3].map(large_record);
         cluster.apply(Command::Order(Box::new(order(&records))));

@@ -55,7 +55,8 @@ pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: Canc
 impl StatementsService {
     async fn validator<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let caller = request.extensions().get::<Peer>().map(Peer::node);
-        let validator = self.state(move |state| caller.filter(|node| state.validators.get(node).is_some())).await?;
+        let validator =
+            self.state(move |state| caller.filter(|node| state.records.validators.get(node).is_some())).await?;
         validator.ok_or_else(|| Status::permission_denied("this key is not in the set of validators"))
     }
 
@@ -97,7 +98,7 @@ impl StatementsService {
     async fn compare_history(&self, validator: NodeId, report: &AuditReport) -> Result<(), Status> {
         let AuditReport { checked, settlement, .. } = *report;
         let (settled, is_new) =
-            self.state(move |state| (state.meta.settled, state.is_new_sign(&validator, checked))).await?;
+            self.state(move |state| (state.rounds.settled, state.is_new_sign(&validator, checked))).await?;
         if !is_new || self.holders.lock().await.contains(&validator) {
             return Ok(());
         }
@@ -166,8 +167,7 @@ wire::service! {
 impl StatementsService {
     async fn start(&self, request: Request<pb::AuditStartRequest>) -> Result<Response<pb::AuditStart>, Status> {
         self.validator(&request).await?;
-        let (is_on, meta) =
-            self.state(|state| (state.statement_rounds().is_some(), Box::new(state.meta.clone()))).await?;
+        let (is_on, meta) = self.state(|state| (state.statement_rounds().is_some(), Box::new(state.meta()))).await?;
         let checkpoint = request.get_ref().checkpoint;
         let settled = meta.settled;
 
@@ -236,7 +236,7 @@ impl StatementsService {
         let has_signatures = !report.signatures.is_empty();
         let term = self.group.leadership().borrow().term;
         if self.reports.insert(node, term, report) {
-            let set = self.state(|state| state.validators.keys()).await?;
+            let set = self.state(|state| state.records.validators.keys()).await?;
             self.reports.note_first(|node| set.contains(node));
         }
 

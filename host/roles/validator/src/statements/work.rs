@@ -101,7 +101,7 @@ impl Work {
     }
 
     pub(super) fn position(&self) -> Option<pb::AuditRoundsRequest> {
-        let meta = &self.running.as_ref()?.0.state().meta;
+        let meta = &self.running.as_ref()?.0.state().meta();
         let takes_outlines = !self.lacks_record;
         Some(pb::AuditRoundsRequest { applied: meta.applied.0, settled: meta.settled.0, takes_outlines })
     }
@@ -209,7 +209,7 @@ impl Work {
 
             for row in round.commands {
                 let index = LogIndex(row.index);
-                let Some(command) = self.records.command(row, cosigner.state().meta.records.batch + 1)? else {
+                let Some(command) = self.records.command(row, cosigner.state().records.counters.batch + 1)? else {
                     self.lacks_record = true;
                     return Ok(());
                 };
@@ -225,14 +225,14 @@ impl Work {
     }
 
     fn note_progress(&mut self, cosigner: &Cosigner) -> Result<(), Interruption> {
-        let meta = &cosigner.state().meta;
-        let settled = meta.settled;
+        let state = cosigner.state();
+        let settled = state.rounds.settled;
         if settled < cosigner.first_round() || settled <= self.report.checked {
             return Ok(());
         }
 
         self.report.checked = settled;
-        self.report.settlement = Some(meta.settled_digest);
+        self.report.settlement = Some(state.rounds.settled_digest);
         self.progress.send_modify(|progress| progress.checked = settled);
         match &self.refusal {
             Some(refusal) if settled <= refusal.round => return Ok(()),

@@ -41,11 +41,14 @@ pub struct ReportedMembers {
 impl ReportedMembers {
     /// The notifications of the last settled round; empty if they were returned before.
     pub fn after_round(&mut self, state: &State) -> Vec<Notification> {
-        let meta = &state.meta;
-        let round = Round { number: meta.settled.0, time_ms: meta.settled_ms, interval_ms: meta.settings.interval_ms };
+        let round = Round {
+            number: state.rounds.settled.0,
+            time_ms: state.rounds.settled_ms,
+            interval_ms: state.settings.active.interval_ms,
+        };
         // A super that starts applies old rounds again. After a restore, old numbers are new rounds.
-        if self.genesis != meta.cluster.genesis.0 {
-            self.genesis = meta.cluster.genesis.0;
+        if self.genesis != state.group.cluster.genesis.0 {
+            self.genesis = state.group.cluster.genesis.0;
             self.is_unsaved = true;
         } else if round.number <= self.outages.last_round().number {
             return Vec::new();
@@ -108,7 +111,7 @@ impl ReportedMembers {
         let node = notification.node.as_deref().and_then(|key| NodeId::parse_unchecked(key).ok());
         let Some(member) = node.and_then(|node| state.members.get(&node)) else { return notification };
 
-        let round = state.meta.settled;
+        let round = state.rounds.settled;
         self.groups.take_if(|(counted, _)| *counted != round);
         let (_, tallies) = self.groups.get_or_insert_with(|| (round, GroupTallies::of(state)));
         Notification { groups: tallies.counts_of(member, label), ..notification }
@@ -136,7 +139,7 @@ impl ReportedMembers {
                 if let Some(until_ms) = self.expiries.remove(&Key(node)) {
                     self.expiries.insert(Key(new), until_ms);
                 }
-            } else if let Some(gone) = self.outages.forget(node, state.meta.settled_ms) {
+            } else if let Some(gone) = self.outages.forget(node, state.rounds.settled_ms) {
                 self.warnings.remove(&Key(node));
                 self.expiries.remove(&Key(node));
                 all.push(gone);
@@ -160,7 +163,7 @@ impl ReportedMembers {
             self.is_unsaved = true;
 
             let name = name_of(state, &node);
-            let subject = Subject { node, name: name.as_deref(), time_ms: state.meta.settled_ms };
+            let subject = Subject { node, name: name.as_deref(), time_ms: state.rounds.settled_ms };
             let has_certificate = self.expiries.contains_key(&Key(node));
             let cleared = if has_certificate { subject.cleared_except_certificate() } else { subject.cleared() };
             all.extend(self.annotated(cleared, &node, state));
@@ -184,7 +187,7 @@ impl ReportedMembers {
         let mut all = Vec::new();
         for key in changed {
             let name = name_of(state, &key.0);
-            let subject = Subject { node: key.0, name: name.as_deref(), time_ms: state.meta.settled_ms };
+            let subject = Subject { node: key.0, name: name.as_deref(), time_ms: state.rounds.settled_ms };
             let notification = match expiring.get(&key) {
                 Some(expiry) => subject.warning(&expiry.text(subject.time_ms), None),
                 None if self.warnings.contains(&key) => continue,

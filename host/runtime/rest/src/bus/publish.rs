@@ -22,7 +22,7 @@ use super::{Audience, Events};
 impl Events {
     /// Publishes an event of the cluster, unless the stream reports the same change in another event.
     pub fn publish_cluster_event(&self, event: &ClusterEvent, state: &State) {
-        let now_ms = state.meta.stamp_ms;
+        let now_ms = state.clock.stamp_ms;
         match event {
             ClusterEvent::Round(record) => {
                 self.publish(EventKind::Round, record.now_ms, view::RoundSummary::of(record));
@@ -98,7 +98,7 @@ impl Events {
             ClusterEvent::Payout(payout) => self.publish(EventKind::Payout, payout.time_ms, PayoutEvent::of(payout)),
             ClusterEvent::Sealed(batch) => self.publish_sealed(now_ms, batch),
             ClusterEvent::Validators { version } => {
-                let set = state.validators.set.len();
+                let set = state.records.validators.set.len();
                 let data = RecordEvent {
                     time_ms: now_ms,
                     what: RecordEventKind::Validators.into(),

@@ -31,7 +31,7 @@ impl Group {
     /// The timestamp for a command that is derived from `state`. Call this within [`Group::read`]: the stamp then
     /// cannot be older than a rewind of the time that the state contains.
     pub fn stamp_in(&self, state: &State) -> Stamp {
-        self.inner.time.observe(state.meta.applied.0, StateTime::of(&state.meta));
+        self.inner.time.observe(state.group.applied.0, StateTime::of(state));
         self.stamp()
     }
 
@@ -72,7 +72,7 @@ impl Inner {
     /// A command that fails is not retried, because the next comparison leads to a new one.
     pub(super) async fn compare_clocks(&self, core: &Core, answers: Answers) {
         let others = self.read_clocks(core, answers).await;
-        let Some(adjust) = self.view.read(|state| self.time.compare(&state.meta, &others)) else { return };
+        let Some(adjust) = self.view.read(|state| self.time.compare(state, &others)) else { return };
         let jump_ms = adjust.jump_ms;
         let reply = self.propose_locally(core, &Command::AdjustTime(adjust).into()).await;
         if jump_ms == 0 || !matches!(reply, Some(Ok(Ok(_)))) {

@@ -183,12 +183,12 @@ impl Inner {
         let members = Arc::clone(&core.raft.server_metrics().borrow_watched().committed_membership_config);
         let (Some(at), [voters]) = (members.log_id(), members.get_joint_config().as_slice()) else { return Ok(()) };
         let changed = LogIndex(at.index);
-        if !force && self.read(|state| state.meta.membership_index) >= changed {
+        if !force && self.read(|state| state.group.membership_index) >= changed {
             return Ok(());
         }
 
         let names: BTreeMap<NodeId, String> =
-            self.read(|state| state.meta.seats.iter().map(|row| (row.holder.node, row.holder.name.clone())).collect());
+            self.read(|state| state.group.seats.iter().map(|row| (row.holder.node, row.holder.name.clone())).collect());
         // In a stored group that an earlier release has changed, a super that lost its disk can have two voting replicas.
         let supers: BTreeMap<NodeId, Super> = voters
             .iter()

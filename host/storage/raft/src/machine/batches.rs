@@ -1,12 +1,12 @@
 //! Applies committed entries in batches, and answers their proposers.
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use std::{io, mem};
 
 use kernel::model::operation_properties::Size;
-use kernel::{Command, LogIndex, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
+use kernel::{Command, LogIndex, Outcome, Rejection, Reply, RowWrite, State};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use store::{EncodedCommand, Exclusion};
@@ -134,13 +134,13 @@ impl Shared {
     }
 
     /// Applies one command. The reports in a settlement show whether a majority has another state than this replica.
-    fn apply_command(&self, state: &mut State, index: LogIndex, command: &Command, shared: &mut SharedRows) -> Outcome {
-        let Command::Settle(settle) = command else { return state.apply_together(index, command, shared) };
+    fn apply_command(&self, state: &mut State, index: LogIndex, command: &Command) -> Outcome {
+        let Command::Settle(settle) = command else { return state.apply_together(index, command) };
         let outvoted_after = self.state_check.lock().outvoted_after(state, &settle.partials);
         if let Some(round) = outvoted_after {
             self.log.exclude_replica(Exclusion::WrongState { round: round.0 });
         }
-        let outcome = state.apply_together(index, command, shared);
+        let outcome = state.apply_together(index, command);
         self.state_check.lock().note_settlement(state);
         if outcome.reply.is_ok() {
             self.statement_states.lock().note_settlement(state);
@@ -159,7 +159,6 @@ impl Shared {
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
         let mut events = Vec::new();
-        let mut shared = SharedRows::default();
 
         for (entry, responder) in batch {
             let at = place(&entry.log_id);
@@ -175,12 +174,12 @@ impl Shared {
                     // History depends on the level of each command, so the store gets the rows on both sides of a change.
                     let raises_level = matches!(*command, Command::RaiseLevel(_));
                     if raises_level {
-                        update.state().write_shared(mem::take(&mut shared), &mut writes);
+                        update.state().write_shared(&mut writes);
                     }
-                    let outcome = self.apply_command(update.state(), LogIndex(at.index), &command, &mut shared);
+                    let outcome = self.apply_command(update.state(), LogIndex(at.index), &command);
                     writes.extend(outcome.writes);
                     if raises_level {
-                        update.state().write_shared(mem::take(&mut shared), &mut writes);
+                        update.state().write_shared(&mut writes);
                     }
 
                     if !outcome.events.is_empty() && self.log.is_live(at) {
@@ -195,7 +194,7 @@ impl Shared {
 
         let count = commands.len();
         if count > 0 {
-            update.state().write_shared(shared, &mut writes);
+            update.state().write_shared(&mut writes);
         }
 
         // The state is still locked, so a reader that sees these entries also finds them in history.

@@ -105,7 +105,7 @@ impl Editor<'_> {
         // The log index of a committed entry is unique for ever, so it becomes the id of the new replica.
         let id = write_result(self.core.raft.write_blank().await)?.log_id.index;
         let mut replica = Replica { key, address, name: String::new() };
-        let cluster = self.inner.view.read(|state| state.meta.cluster.clone());
+        let cluster = self.inner.view.read(|state| state.group.cluster.clone());
         match self.inner.calls.offer(&replica, &ReplicaOffer { cluster, replica: id, check_only: false }).await {
             Ok(Ok(accepted)) => replica.name = accepted.name,
             Ok(Err(why)) => {

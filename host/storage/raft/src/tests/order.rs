@@ -210,8 +210,8 @@ async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
 
         opened.machine.apply(tokio_stream::iter(entries.map(|entry| Ok((entry, None))))).await.unwrap();
         assert_eq!(
-            opened.machine.read(|state| state.meta.settled.0) + 2,
-            opened.machine.read(|state| state.meta.applied.0)
+            opened.machine.read(|state| state.rounds.settled.0) + 2,
+            opened.machine.read(|state| state.group.applied.0)
         );
 
         drop((opened.log, opened.machine));
@@ -220,7 +220,7 @@ async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
 
         let interval = |index: LogIndex| index.0.saturating_sub(2) / store::KEYFRAME_ROUNDS;
         let intervals: Vec<u64> = store.replay_starts().unwrap().into_iter().map(interval).collect();
-        assert_eq!(intervals, Vec::from_iter(0..=interval(store.load().unwrap().meta.applied)));
+        assert_eq!(intervals, Vec::from_iter(0..=interval(store.load().unwrap().group.applied)));
     }
 }
 

@@ -133,7 +133,7 @@ async fn concurrent_commands_share_flushes() {
     assert!(batches < 120, "1000 commands took {batches} transactions");
     let last = all_batches.last().unwrap();
     assert_eq!(last.last_applied, machine.last_applied());
-    assert_eq!(machine.read(|state| (state.meta.applied, state.members.len())).0, last.index);
+    assert_eq!(machine.read(|state| (state.group.applied, state.members.len())).0, last.index);
     assert!(recorder.events.load(Ordering::Relaxed) > 0);
 
     raft.shutdown().await.unwrap();

@@ -250,13 +250,13 @@ impl Store {
         time_ms: u64,
     ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
         let reader = self.reader()?;
-        let meta = meta::read(&reader)?.unwrap_or_default();
+        let clock = meta::read(&reader)?.unwrap_or_default().clock();
 
         let mut across = None;
         each_u64_row(&reader, DAYS, |key, row| {
             let day = day::decode_row(key, row)?;
-            let first_ms = meta.ordered_ms(day.first.index, day.first.now_ms);
-            let last_ms = meta.ordered_ms(day.last.index, day.last.now_ms);
+            let first_ms = clock.ordered_ms(day.first.index, day.first.now_ms);
+            let last_ms = clock.ordered_ms(day.last.index, day.last.now_ms);
             if first_ms < time_ms && time_ms <= last_ms {
                 across = Some(day);
             }
@@ -275,9 +275,9 @@ impl Store {
 
     /// Dates lines that lie after a later rewind of the time at that rewind, so that dates follow the order of lines.
     pub fn correct_dates(&self, lines: &mut [AccountLine]) -> Result<(), StoreError> {
-        let meta = meta::read(&self.reader()?)?.unwrap_or_default();
+        let clock = meta::read(&self.reader()?)?.unwrap_or_default().clock();
         for AccountLine { line, .. } in lines {
-            line.now_ms = meta.ordered_ms(line.index, line.now_ms);
+            line.now_ms = clock.ordered_ms(line.index, line.now_ms);
         }
         Ok(())
     }
@@ -349,9 +349,9 @@ pub(crate) fn line_keys_between(
     to_ms: u64,
 ) -> Result<(LineKey, LineKey), StoreError> {
     let rounds = reader.open_table(ROUNDS)?;
-    let meta = meta::read(reader)?.unwrap_or_default();
-    let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
-    let after_last = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
+    let clock = meta::read(reader)?.unwrap_or_default().clock();
+    let first = first_round(&rounds, |record| clock.ordered_ms(record.index, record.now_ms) >= from_ms)?;
+    let after_last = first_round(&rounds, |record| clock.ordered_ms(record.index, record.now_ms) >= to_ms)?;
 
     let previous_key = match first.0.checked_sub(1) {
         Some(previous) => read_reward_key(&rounds, previous)?,
@@ -364,7 +364,7 @@ pub(crate) fn line_keys_between(
     each_u64_row(reader, DAYS, |key, row| {
         let last = day::decode_row(key, row)?.last;
         let key = LineKey { index: last.index, part: u32::MAX };
-        let last_ms = meta.ordered_ms(last.index, last.now_ms);
+        let last_ms = clock.ordered_ms(last.index, last.now_ms);
         if last_ms < from_ms {
             start = start.max(key);
         } else if last_ms >= to_ms {

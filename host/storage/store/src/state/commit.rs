@@ -174,7 +174,7 @@ impl Store {
             self.statement_limits.trim(
                 &transaction,
                 space,
-                meta.confirmed_ms(),
+                meta.clock().confirmed_ms(),
                 history::max_deletions(writes.len()),
             )?;
         }

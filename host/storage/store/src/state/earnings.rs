@@ -9,7 +9,8 @@ mod rewards;
 use std::collections::BTreeSet;
 
 use kernel::model::points::Account;
-use kernel::{LineKind, MemberNumber, Meta, NodeId, RoundId};
+use kernel::model::time::ClusterTime;
+use kernel::{LineKind, MemberNumber, NodeId, RoundId};
 use redb::{ReadTransaction, ReadableTable as _};
 
 use crate::disk::tables::{LINES, LINES_BY_KEY};
@@ -120,9 +121,11 @@ fn tally(
     let periods = edges_ms.len().saturating_sub(1);
     let from_ms = edges_ms.first().copied().unwrap_or(0);
     let to_ms = edges_ms.last().copied().unwrap_or(0);
+    let meta = meta::read(reader)?.unwrap_or_default();
     let mut tally = Tally {
         reader,
-        meta: meta::read(reader)?.unwrap_or_default(),
+        clock: meta.clock(),
+        settled: meta.settled,
         edges_ms,
         restores: restore::read_all(reader)?,
         keys: line_keys_between(reader, from_ms, to_ms)?,
@@ -153,7 +156,9 @@ fn tally(
 /// The sums while they are read.
 struct Tally<'a> {
     reader: &'a ReadTransaction,
-    meta: Meta,
+    clock: ClusterTime,
+    /// The last settled round.
+    settled: RoundId,
     edges_ms: &'a [u64],
     restores: Vec<restore::LostTime>,
     /// All lines and rounds of the periods lie between these keys.
@@ -168,7 +173,7 @@ impl Tally<'_> {
     }
 
     fn time_ms(&self, settled: &Settled) -> u64 {
-        self.meta.ordered_ms(settled.index, settled.now_ms)
+        self.clock.ordered_ms(settled.index, settled.now_ms)
     }
 
     /// The number of edges up to a time: 0 before all periods, 1 in the first one, and so on.
@@ -216,7 +221,7 @@ impl Tally<'_> {
         for key in keys {
             let Some(row) = lines.get(key.as_slice())? else { continue };
             let line = line::decode_row(&key, row.value())?;
-            let place = self.place(self.meta.ordered_ms(line.index, line.now_ms));
+            let place = self.place(self.clock.ordered_ms(line.index, line.now_ms));
             // All steps of a restore have its time, and no operator can act before the restored super starts.
             let is_of_restore = self.restores.iter().any(|restore| restore.to_ms == line.now_ms);
             let Some(income) = self.income(earner, place) else { continue };
@@ -237,11 +242,11 @@ impl Tally<'_> {
 
     /// Adds the caveats that do not depend on the nodes. `oldest` is the first round whose points are stored.
     fn add_caveats(&mut self, oldest: Option<Settled>) -> Result<(), StoreError> {
-        self.warn(self.meta.stamp_ms, u64::MAX, Caveat::Open);
+        self.warn(self.clock.stamp_ms, u64::MAX, Caveat::Open);
 
         let deleted_until_ms = match oldest {
             Some(oldest) if oldest.round > RoundId(1) => Some(self.time_ms(&oldest)),
-            None if self.meta.settled > RoundId(0) => Some(self.meta.stamp_ms),
+            None if self.settled > RoundId(0) => Some(self.clock.stamp_ms),
             Some(_) | None => None,
         };
         if let Some(until_ms) = deleted_until_ms {
@@ -251,7 +256,7 @@ impl Tally<'_> {
         for restore::LostTime { from_ms, to_ms } in self.restores.clone() {
             self.warn(from_ms, to_ms, Caveat::Restored { from_ms, to_ms });
         }
-        for rewind in self.meta.time.as_ref().map(|time| time.rewinds.clone()).unwrap_or_default() {
+        for rewind in self.clock.corrections.as_ref().map(|time| time.rewinds.clone()).unwrap_or_default() {
             if self.place(rewind.to_ms) != self.place(rewind.from_ms) {
                 self.warn(rewind.to_ms, rewind.to_ms, Caveat::Rewound);
             }

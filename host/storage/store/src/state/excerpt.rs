@@ -111,7 +111,8 @@ impl Store {
         let head = |number: u64| rounds.get(number)?.map(|row| round::decode_head(number, row.value())).transpose();
 
         let Some(meta) = meta::read(&reader)? else { return Ok(None) };
-        let time_of = |record: &RoundRecord| meta.ordered_ms(record.index, record.now_ms);
+        let clock = meta.clock();
+        let time_of = |record: &RoundRecord| clock.ordered_ms(record.index, record.now_ms);
         let end = first_round(&rounds, |record| filter.is_too_late(record.round.0, time_of(record)))?;
         let Some(last) = head(end.0.saturating_sub(1))? else { return Ok(None) };
 

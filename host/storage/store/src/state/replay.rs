@@ -67,13 +67,13 @@ impl Store {
         }
 
         let keyframe_index = keyframe::latest_index(&reader, index)?.unwrap_or_default();
-        let mut state = match known.filter(|known| (keyframe_index..=index).contains(&known.meta.applied)) {
+        let mut state = match known.filter(|known| (keyframe_index..=index).contains(&known.group.applied)) {
             // The oldest commands are deleted first, so all commands after a stored one are stored too.
-            Some(known) if entry::is_stored(&reader, known.meta.applied)? => known,
+            Some(known) if entry::is_stored(&reader, known.group.applied)? => known,
             // Before the first keyframe, replay starts with the empty state and the command that created the cluster.
             Some(_) | None => keyframe::read(&reader, index)?.unwrap_or_default(),
         };
-        let after = state.meta.applied;
+        let after = state.group.applied;
         let is_complete = entry::each(&reader, after, index, |at, command| {
             let has_state = state.is_created() || matches!(command, Command::CreateCluster(_));
             if !has_state {

@@ -68,7 +68,8 @@ impl StoppedSuper {
                 next = entry.place.index.saturating_add(1);
                 let Payload::Command(command) = entry.payload else { continue };
                 let index = LogIndex(entry.place.index);
-                let set = SetId { genesis: self.state.meta.cluster.genesis, version: self.state.validators.version };
+                let set =
+                    SetId { genesis: self.state.group.cluster.genesis, version: self.state.records.validators.version };
                 for write in self.state.apply(index, &command).writes {
                     if let RowWrite::PayoutRows(number, rows) = write {
                         self.logged_rows.insert(number, rows);
@@ -76,7 +77,7 @@ impl StoppedSuper {
                 }
 
                 let is_committed = head.committed.is_some_and(|committed| index.0 <= committed.index);
-                if !is_committed && set.version > 0 && self.state.validators.version > set.version {
+                if !is_committed && set.version > 0 && self.state.records.validators.version > set.version {
                     self.open_sets.push(set);
                 }
                 self.logged.push(Entry { index, command: Command::clone(&command) });
@@ -103,7 +104,7 @@ impl StoppedSuper {
         let Some(mut state) = self.latest_covered_state(cluster)? else { return Ok(None) };
 
         let mut missed = Missed::default();
-        entry::each(&self.store.reader()?, state.meta.applied, self.state.meta.applied, |index, command| {
+        entry::each(&self.store.reader()?, state.group.applied, self.state.group.applied, |index, command| {
             missed.replay(&mut state, index, &command, cluster);
             true
         })?;

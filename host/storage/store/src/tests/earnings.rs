@@ -91,9 +91,10 @@ impl Story {
     /// The income in each period, from the rows as the kernel wrote them.
     fn model(&self, earner: Earner, edges_ms: &[u64]) -> Vec<Income> {
         let mut income = vec![Income::default(); edges_ms.len() + 1];
-        let meta = &self.player.state.meta;
-        let place =
-            |index, now_ms| edges_ms.iter().filter(|edge_ms| **edge_ms <= meta.ordered_ms(index, now_ms)).count();
+        let state = &self.player.state;
+        let place = |index, now_ms| {
+            edges_ms.iter().filter(|edge_ms| **edge_ms <= state.clock.ordered_ms(index, now_ms)).count()
+        };
 
         for write in self.steps.iter().flat_map(|step| &step.writes) {
             if let RowWrite::Round(record) = write
@@ -121,7 +122,7 @@ impl Story {
         let earners = self.earners();
         let Earnings { income, mut caveats } = store.earnings(&earners, edges_ms).unwrap().unwrap();
         for (caveats, end_ms) in caveats.iter_mut().zip(&edges_ms[1..]) {
-            assert_eq!(caveats.remove(&Caveat::Open), *end_ms > self.player.state.meta.stamp_ms);
+            assert_eq!(caveats.remove(&Caveat::Open), *end_ms > self.player.state.clock.stamp_ms);
         }
 
         for (earner, income) in earners.into_iter().zip(income).step_by(seeds(5, 1, 1)) {
@@ -165,7 +166,7 @@ fn days_of_every_zone_stay_exact_after_rounds_are_deleted_and_in_a_snapshot() {
     let [at_once, installed] = [SMALL, PLENTY].map(|bytes| Store::open(&Disk::memory(), bytes).unwrap());
     commit(&at_once, &story.steps).unwrap();
     let (last, snapshot) = small.snapshot(&SpoolLocation::memory()).unwrap();
-    installed.install(&snapshot, &story.player.state.meta.cluster, last.applied).unwrap();
+    installed.install(&snapshot, &story.player.state.group.cluster, last.applied).unwrap();
 
     for store in [&full, &small, &tiny, &at_once, &installed] {
         for days in MIDNIGHTS.map(|minute| story.days(minute)) {
@@ -229,7 +230,7 @@ fn subtotals_are_deleted_before_days_and_no_point_is_lost() {
     let earners = story.earners();
     for (earner, income) in earners.iter().zip(store.earnings(&earners, &days).unwrap().unwrap().income) {
         let state = &story.player.state;
-        let wallet = state.wallets.get(&earner.node).map_or(0, |wallet| wallet.balance.0);
+        let wallet = state.ledger.wallets.get(&earner.node).map_or(0, |wallet| wallet.balance.0);
         assert_eq!(income.iter().map(sum).sum::<i64>(), state.members[&earner.node].hot.earned.0 + wallet);
     }
 }
@@ -284,7 +285,7 @@ fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_round
 fn periods_between_a_backup_and_its_restore_are_incomplete() {
     let mut story = Story::week();
     let store = stored(&story.steps, SMALL, StatementLimits::default());
-    let from_ms = story.player.state.meta.stamp_ms;
+    let from_ms = story.player.state.clock.stamp_ms;
     let to_ms = from_ms + 2 * DAY_MS;
     let founder = Super { node: NodeId([9; 32]), name: "new".into(), address: "b:1".into() };
 
@@ -295,7 +296,7 @@ fn periods_between_a_backup_and_its_restore_are_incomplete() {
 
     let installed = Store::open(&Disk::memory(), PLENTY).unwrap();
     let (last, snapshot) = store.snapshot(&SpoolLocation::memory()).unwrap();
-    installed.install(&snapshot, &story.player.state.meta.cluster, last.applied).unwrap();
+    installed.install(&snapshot, &story.player.state.group.cluster, last.applied).unwrap();
 
     let days = story.days(0);
     for store in [store, installed] {
@@ -309,13 +310,13 @@ fn periods_between_a_backup_and_its_restore_are_incomplete() {
 #[test]
 fn points_with_dates_of_a_wrong_clock_count_for_the_day_to_which_the_time_returns() {
     let mut story = Story::week();
-    let right_ms = story.player.state.meta.stamp_ms;
+    let right_ms = story.player.state.clock.stamp_ms;
     for jump_ms in [5 * DAY_MS as i64, -5 * DAY_MS as i64] {
-        let meta = &story.player.state.meta;
-        let now_ms = meta.stamp_ms;
-        let after = meta.time_changed_at();
+        let state = &story.player.state;
+        let now_ms = state.clock.stamp_ms;
+        let after = state.clock.time_changed_at();
         story.accept(Command::AdjustTime(AdjustTime { now_ms, after, jump_ms, clocks: ClockOffsets::default() }));
-        story.player.now_ms = story.player.state.meta.stamp_ms;
+        story.player.now_ms = story.player.state.clock.stamp_ms;
         story.play(30);
     }
     assert!(story.player.now_ms < right_ms + 2 * DAY_MS);

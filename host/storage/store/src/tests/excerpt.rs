@@ -27,14 +27,14 @@ fn an_excerpt_replays_the_selected_rounds() {
         assert_eq!(store.excerpt_page(LogIndex(0)).unwrap().is_some(), is_complete);
 
         let mut state = all.state().unwrap();
-        assert!(state.meta.settled < all.first_round);
-        while state.meta.applied < all.last_index {
-            let page = store.excerpt_page(state.meta.applied).unwrap().unwrap();
+        assert!(state.rounds.settled < all.first_round);
+        while state.group.applied < all.last_index {
+            let page = store.excerpt_page(state.group.applied).unwrap().unwrap();
             for (index, command) in ExcerptPage::from_bytes(&page).unwrap().map(Result::unwrap) {
                 state.replay(index, &command);
             }
         }
-        assert_eq!((&state.meta, &state.members), (&player.state.meta, &player.state.members));
+        assert_eq!((state.meta(), &state.members), (player.state.meta(), &player.state.members));
 
         let round = all.last_round.0 - 1;
         let one = excerpt(RoundFilter { first_round: Some(round), last_round: Some(round), ..RoundFilter::default() });

@@ -69,7 +69,7 @@ fn fill_state(disk: &Disk) -> Store {
 fn fill_log(disk: &Disk) -> LogFile {
     let (log, _) = LogFile::open(disk).unwrap();
     let (mut player, _) = Player::with_members(2, 40);
-    let identity = Identity { cluster: player.state.meta.cluster.clone(), replica: 2, key: NodeId([2; 32]) };
+    let identity = Identity { cluster: player.state.group.cluster.clone(), replica: 2, key: NodeId([2; 32]) };
     log.bind(&identity, Some(Vote { term: 3, replica: 2, committed: true })).unwrap();
 
     for index in 0..100 {

@@ -22,7 +22,7 @@ fn fuzz_commands_and_apply_them() {
 
     fuzz::check(commands.iter().map(|command| encode("t", command).unwrap()), |bytes| {
         let Ok(command) = decode("t", 0, bytes) else { return false };
-        drop(state.clone().apply(LogIndex(state.meta.applied.0 + 1), &command));
+        drop(state.clone().apply(LogIndex(state.group.applied.0 + 1), &command));
         true
     });
 }

@@ -26,7 +26,7 @@ fn the_oldest_rounds_of_a_full_history_are_deleted() {
     }
 
     assert!(dropped > 50, "{dropped}");
-    let settled = player.state.meta.settled;
+    let settled = player.state.rounds.settled;
     assert!(settled.0 - dropped > 20, "many rounds remain: {dropped} of {settled}");
     for round in dropped..=settled.0 {
         let record = store.round(RoundId(round)).unwrap().unwrap();
@@ -122,7 +122,7 @@ fn rounds_from_before_and_after_level_5_are_read_and_copied() {
     let copy = Store::open(&Disk::memory(), PLENTY).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let (last, spool) = store.snapshot(&SpoolLocation::folder(folder.path())).unwrap();
-    copy.install(&spool, &player.state.meta.cluster, last.applied).unwrap();
+    copy.install(&spool, &player.state.group.cluster, last.applied).unwrap();
 
     for store in [&store, &copy] {
         let page = store.excerpt_page(LogIndex(steps[0].entry.index.0 - 1)).unwrap().unwrap();
@@ -136,7 +136,7 @@ fn rounds_from_before_and_after_level_5_are_read_and_copied() {
             assert_eq!(unpack_command(&packed.settlement.unwrap()).unwrap(), entry.command);
             assert!(excerpt.contains(&(entry.index, entry.command.clone())));
         }
-        assert_eq!(store.state_at(player.state.meta.applied).unwrap().as_ref(), Some(&player.state));
+        assert_eq!(store.state_at(player.state.group.applied).unwrap().as_ref(), Some(&player.state));
     }
 }
 

@@ -21,7 +21,7 @@ fn a_file_is_verified_but_not_changed() {
 
     for bytes in [std::fs::read(&path).unwrap(), killed] {
         std::fs::write(&path, &bytes).unwrap();
-        let expected = Inspection::State { applied: Some(player.state.meta.applied.0), needs_log: false, history };
+        let expected = Inspection::State { applied: Some(player.state.group.applied.0), needs_log: false, history };
         assert_eq!(inspect(&path, FileKind::State).unwrap(), expected);
         assert!(std::fs::read(&path).unwrap() == bytes);
 

@@ -34,12 +34,12 @@ fn commit_steps(store: &Store, steps: &[Step], last_applied: &LastApplied) -> Re
 fn store_with_history(seed: u64, steps: usize) -> (Store, Player) {
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
     let (mut player, first) = Player::with_members(seed, 20);
-    commit_steps(&store, &first, &last_applied(1, player.state.meta.applied.0)).unwrap();
+    commit_steps(&store, &first, &last_applied(1, player.state.group.applied.0)).unwrap();
     store.store_keyframe().unwrap();
 
     for _ in 0..steps {
         let step = player.step();
-        commit_steps(&store, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
+        commit_steps(&store, &[step], &last_applied(2, player.state.group.applied.0)).unwrap();
     }
     (store, player)
 }
@@ -62,7 +62,7 @@ fn spool(bytes: &[u8]) -> Spool {
 }
 
 fn cluster(player: &Player) -> ClusterId {
-    player.state.meta.cluster.clone()
+    player.state.group.cluster.clone()
 }
 
 #[test]
@@ -73,15 +73,15 @@ fn the_last_applied_position_is_stored_with_the_rows() {
     assert_eq!((store.last_applied().unwrap(), store.is_without_log().unwrap()), (last_applied(1, 0), false));
 
     let (player, steps) = Player::with_members(4, 3);
-    commit_steps(&store, &steps, &last_applied(1, player.state.meta.applied.0)).unwrap();
-    assert_eq!(store.last_applied().unwrap(), last_applied(1, player.state.meta.applied.0));
+    commit_steps(&store, &steps, &last_applied(1, player.state.group.applied.0)).unwrap();
+    assert_eq!(store.last_applied().unwrap(), last_applied(1, player.state.group.applied.0));
     assert_eq!(store.load().unwrap(), player.state);
 
     let again = commit_steps(&store, &steps[1..2], &last_applied(9, 9));
     assert!(matches!(again, Err(StoreError::AlreadyApplied { .. })), "{again:?}");
     assert_eq!(
         store.last_applied().unwrap(),
-        last_applied(1, player.state.meta.applied.0),
+        last_applied(1, player.state.group.applied.0),
         "a rejected commit changes nothing"
     );
 }
@@ -102,10 +102,10 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
     for _ in 0..2 {
         let store = Store::open(&disk, PLENTY).unwrap();
         let last_applied = store.last_applied().unwrap();
-        let meta = &player.state.meta;
-        assert_eq!(last_applied.applied, Some(LogPosition { term: meta.term.0, index: meta.applied.0 }));
+        let state = &player.state;
+        assert_eq!(last_applied.applied, Some(LogPosition { term: state.group.term.0, index: state.group.applied.0 }));
         assert_eq!(last_applied.membership.voters, [[0]]);
-        assert_eq!(last_applied.membership.replicas[0].1.key, meta.seats[0].holder.node);
+        assert_eq!(last_applied.membership.replicas[0].1.key, state.group.seats[0].holder.node);
         assert!(store.is_without_log().unwrap());
         assert_eq!(store.load().unwrap(), player.state);
         assert!(!file_format::read(&store.database.begin_read().unwrap()).unwrap().is_old());
@@ -129,12 +129,12 @@ fn a_raised_feature_level_raises_the_format_of_file_and_snapshot() {
     let format = |store: &Store| file_format::read(&store.database.begin_read().unwrap()).unwrap().format;
     let from = Store::open(&Disk::memory(), PLENTY).unwrap();
     let (mut player, steps) = Player::with_members_at(FeatureLevel(0), 3, 2);
-    commit_steps(&from, &steps, &last_applied(1, player.state.meta.applied.0)).unwrap();
+    commit_steps(&from, &steps, &last_applied(1, player.state.group.applied.0)).unwrap();
     let (_, packed) = from.snapshot(&SpoolLocation::memory()).unwrap();
     assert_eq!((format(&from), format_of(&bytes(&packed))), (2, 1));
 
     let raise = player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
-    commit_steps(&from, &[raise], &last_applied(1, player.state.meta.applied.0)).unwrap();
+    commit_steps(&from, &[raise], &last_applied(1, player.state.group.applied.0)).unwrap();
     let (expected, packed) = from.snapshot(&SpoolLocation::memory()).unwrap();
     assert_eq!((format(&from), format_of(&bytes(&packed))), (3, 2));
 
@@ -159,7 +159,7 @@ fn an_installed_snapshot_has_state_and_history() {
     let before = player.state.clone();
     let digest = from.state_digest().unwrap();
     let step = player.settle();
-    commit_steps(&from, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
+    commit_steps(&from, &[step], &last_applied(2, player.state.group.applied.0)).unwrap();
     assert_ne!(from.state_digest().unwrap(), digest);
 
     let disk = Disk::memory();
@@ -176,7 +176,7 @@ fn an_installed_snapshot_has_state_and_history() {
     assert!(!to.is_without_log().unwrap());
 
     // The snapshot includes history, so past states can be replayed.
-    let index = LogIndex(before.meta.applied.0 - 30);
+    let index = LogIndex(before.group.applied.0 - 30);
     assert!(to.state_at(index).unwrap().is_some());
     assert_eq!(to.state_at(index).unwrap(), from.state_at(index).unwrap());
     assert_eq!(to.entry(index).unwrap(), from.entry(index).unwrap());
@@ -184,7 +184,7 @@ fn an_installed_snapshot_has_state_and_history() {
     // Both stores apply further commands with the same result.
     let next = player.settle();
     for store in [&from, &to] {
-        let missing = LogIndex(before.meta.applied.0 + 1);
+        let missing = LogIndex(before.group.applied.0 + 1);
         if std::ptr::eq(store, &raw const to) {
             // `to` first needs the command that `from` has committed since the snapshot.
             let command = from.entry(missing).unwrap().unwrap();
@@ -192,7 +192,7 @@ fn an_installed_snapshot_has_state_and_history() {
             let outcome = state.apply(missing, &command);
             store.commit_log(&[(missing, &command)], &outcome.writes, &last_applied(2, missing.0)).unwrap();
         }
-        commit_steps(store, std::slice::from_ref(&next), &last_applied(2, player.state.meta.applied.0)).unwrap();
+        commit_steps(store, std::slice::from_ref(&next), &last_applied(2, player.state.group.applied.0)).unwrap();
     }
 
     assert_eq!(to.state_digest().unwrap(), from.state_digest().unwrap());
@@ -230,11 +230,11 @@ fn a_streamed_snapshot_needs_no_disk_space_and_is_installed_into_full_pages() {
         stream = rest;
 
         let step = player.step();
-        commit_steps(&from, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
+        commit_steps(&from, &[step], &last_applied(2, player.state.group.applied.0)).unwrap();
     }
 
     let to = Store::open(&Disk::memory(), PLENTY).unwrap();
-    to.install(&received, &state.meta.cluster, expected.applied).unwrap();
+    to.install(&received, &state.group.cluster, expected.applied).unwrap();
     assert_eq!(to.load().unwrap(), state, "later commits are not in the snapshot");
 
     let after = to.table_usage().unwrap();
@@ -243,7 +243,7 @@ fn a_streamed_snapshot_needs_no_disk_space_and_is_installed_into_full_pages() {
     assert!(pieces.page_bytes < pieces.row_bytes * 11 / 10, "{pieces:?}");
 
     received.append(b"more").unwrap();
-    assert!(to.check_snapshot(&received, &state.meta.cluster, expected.applied).is_err());
+    assert!(to.check_snapshot(&received, &state.group.cluster, expected.applied).is_err());
 }
 
 #[test]
@@ -387,7 +387,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     assert!(other.is_without_log().unwrap());
     assert_eq!(other.load().unwrap(), state);
     let restored = other.last_applied().unwrap();
-    assert_eq!(restored.applied, Some(LogPosition { term: state.meta.term.0, index: index.0 }));
+    assert_eq!(restored.applied, Some(LogPosition { term: state.group.term.0, index: index.0 }));
     assert_eq!(
         restored.membership.replicas,
         [(0, Replica { key: founder.node, address: "b:1".into(), name: "new".into() })]
@@ -405,13 +405,13 @@ fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
     for _ in 0..4 {
         player.now_ms += HOUR_MS;
         let steps = [player.settle()];
-        commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();
+        commit_steps(&store, &steps, &last_applied(2, player.state.group.applied.0)).unwrap();
     }
-    assert!(!player.state.pasts.is_empty());
+    assert!(!player.state.members.pasts.is_empty());
 
     let (last, snapshot) = store.snapshot(&SpoolLocation::memory()).unwrap();
     let other = Store::open(&Disk::memory(), PLENTY).unwrap();
     other.install(&snapshot, &cluster(&player), last.applied).unwrap();
     assert_eq!(other.load().unwrap(), player.state);
-    assert_eq!(other.state_at(player.state.meta.applied).unwrap().unwrap().pasts, player.state.pasts);
+    assert_eq!(other.state_at(player.state.group.applied).unwrap().unwrap().members.pasts, player.state.members.pasts);
 }

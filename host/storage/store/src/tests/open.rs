@@ -77,7 +77,7 @@ fn the_error_for_a_newer_format_names_its_release() {
     let error = Store::open(&disk, PLENTY).unwrap_err();
     assert!(matches!(error, StoreError::TooNew { found: 99, .. }), "{error}");
     assert!(error.to_string().contains("upgrade to 9.1.0 or later"), "{error}");
-    assert_eq!(player.state.meta.applied, LogIndex(steps.len() as u64));
+    assert_eq!(player.state.group.applied, LogIndex(steps.len() as u64));
 }
 
 #[test]

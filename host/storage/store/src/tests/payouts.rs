@@ -34,8 +34,8 @@ fn with_payouts() -> (Player, Vec<Step>) {
         steps.extend((0..60).map(|_| player.step()));
     }
 
-    assert_eq!(player.state.payouts.len(), 3);
-    assert!(player.state.payouts.values().all(|payout| payout.paid.members > 0));
+    assert_eq!(player.state.ledger.payouts.len(), 3);
+    assert!(player.state.ledger.payouts.values().all(|payout| payout.paid.members > 0));
     (player, steps)
 }
 
@@ -55,8 +55,8 @@ fn payouts_outlive_history_and_are_in_snapshots_keyframes_and_backups() {
     }
 
     let (last, snapshot) = emptied.snapshot(&SpoolLocation::memory()).unwrap();
-    installed.install(&snapshot, &state.meta.cluster, last.applied).unwrap();
-    assert_eq!(installed.state_at(state.meta.applied).unwrap().unwrap().payouts, state.payouts);
+    installed.install(&snapshot, &state.group.cluster, last.applied).unwrap();
+    assert_eq!(installed.state_at(state.group.applied).unwrap().unwrap().ledger.payouts, state.ledger.payouts);
 
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(&snapshot.read(0, snapshot.len() as usize).unwrap()).unwrap();
@@ -66,7 +66,7 @@ fn payouts_outlive_history_and_are_in_snapshots_keyframes_and_backups() {
     for store in [&emptied, &queued, &installed, &restored] {
         assert_eq!(store.load().unwrap(), *state);
         assert_eq!(store.state_digest().unwrap(), emptied.state_digest().unwrap());
-        for payout in state.payouts.values() {
+        for payout in state.ledger.payouts.values() {
             assert_eq!(rows_digest(&store.all_payout_rows(payout.number).unwrap()), payout.digest);
         }
     }

@@ -86,7 +86,7 @@ impl Player {
     pub(crate) fn step(&mut self) -> Step {
         let command = if !self.state.is_created() {
             self.create_cluster()
-        } else if self.state.meta.level < self.level {
+        } else if self.state.settings.level < self.level {
             testing::raise_level(self.level, 0)
         } else if self.draw.below(4) == 0 {
             self.record_command()
@@ -149,7 +149,7 @@ impl Player {
     }
 
     fn signing_setup_command(&mut self) -> Command {
-        let Some(component) = self.state.components.values().next() else { return self.chunk() };
+        let Some(component) = self.state.policies.components.values().next() else { return self.chunk() };
         let staged = self.state.policies.iter().find(|(_, row)| row.slot == Slot::Signing);
         let Some((policy, row)) = staged.map(|(policy, row)| (*policy, row.clone())) else {
             let reasons = vec!["too long".into(), "spam".into()];
@@ -161,8 +161,13 @@ impl Player {
         if row.ready_seats.is_empty() {
             return Command::Ready(Ready { seat: Seat(0), policy });
         }
-        let unready =
-            self.state.validators.keys().into_iter().find(|validator| !row.ready_validators.contains(validator));
+        let unready = self
+            .state
+            .records
+            .validators
+            .keys()
+            .into_iter()
+            .find(|validator| !row.ready_validators.contains(validator));
         match unready {
             Some(validator) => Command::PolicyReadiness(PolicyReadiness { validator, policy, error: None }),
             None => self.operation(Operation::Activate { slot: Slot::Signing, policy, round: None }),
@@ -179,7 +184,7 @@ impl Player {
     }
 
     fn random_pending_batch(&mut self) -> Option<u64> {
-        let pending: Vec<u64> = self.state.record_index.pending.iter().copied().collect();
+        let pending: Vec<u64> = self.state.records.index.pending.iter().copied().collect();
         let position = self.draw.below(pending.len().max(1) as u64) as usize;
         pending.get(position).copied()
     }
@@ -196,17 +201,17 @@ impl Player {
     /// Generates a seal for a pending batch, signed by all validators.
     fn seal(&mut self) -> Command {
         let Some(number) = self.random_pending_batch() else { return self.order() };
-        let batch = self.state.batches[&number].clone();
+        let batch = self.state.records.batches[&number].clone();
         let codes: Vec<u16> = batch.records.iter().map(|_| self.draw.below(3) as u16).collect();
         let Some(attestation) = self.state.attestation(&batch, &codes) else { return self.order() };
 
         let payload = attestation.payload();
-        let set = self.state.validators.keys();
+        let set = self.state.records.validators.keys();
         let signatures = (1..4).map(|number| (id(number), sign(number, ATTESTATION_TYPE, &payload)));
         Command::Seal(Box::new(Seal {
             batch: number,
             attempt: batch.attempt,
-            set_version: self.state.validators.version,
+            set_version: self.state.records.validators.version,
             codes,
             signatures: signatures.filter(|(node, _)| set.contains(node)).collect(),
             times: None,
@@ -229,7 +234,7 @@ impl Player {
         let number = 1 + self.draw.below(3);
         let signed_attestation = |player: &mut Self| {
             let attestation = Attestation {
-                cluster: player.state.meta.cluster.clone(),
+                cluster: player.state.group.cluster.clone(),
                 batch: 1,
                 attempt: 0,
                 set_version: 1,
@@ -268,7 +273,7 @@ impl Player {
     /// A request with these fields in its payload, besides cluster, sequence and expiry.
     pub(crate) fn signed(&mut self, payload_type: &str, fields: &str, signers: &[NodeId]) -> Command {
         self.sequence += 1;
-        let cluster = &self.state.meta.cluster;
+        let cluster = &self.state.group.cluster;
         let sequence = self.sequence;
         let expires_ms = self.now_ms + 60_000;
         let payload = format!(r#"{{"cluster":"{cluster}","sequence":{sequence},"expires_ms":{expires_ms},{fields}}}"#);
@@ -287,7 +292,7 @@ impl Player {
     }
 
     fn start_term(&self) -> Command {
-        testing::start_term(self.state.meta.term.0 + 1, SUPER, self.now_ms)
+        testing::start_term(self.state.group.term.0 + 1, SUPER, self.now_ms)
     }
 
     fn join(&mut self, member: u64) -> Command {
@@ -321,7 +326,7 @@ impl Player {
 
     fn operate(&mut self) -> Command {
         let node = self.node();
-        let settled = self.state.meta.settled;
+        let settled = self.state.rounds.settled;
         let slot = self.draw.one_of(&Slot::ALL);
         let operation = match self.draw.below(9) {
             0 => Operation::AcceptRound,
@@ -347,7 +352,7 @@ impl Player {
     fn chunk(&mut self) -> Command {
         let whole = component(self.draw.below(6));
         let component = Digest::of(&whole);
-        let offset = self.state.uploads.get(&component).map_or(0, |(_, bytes)| bytes.len());
+        let offset = self.state.policies.uploads.get(&component).map_or(0, |(_, bytes)| bytes.len());
         let bytes = whole[offset.min(whole.len() / 2)..].iter().copied().take(whole.len() / 2).collect();
         Command::Chunk(Chunk { component, size: whole.len() as u32, offset: offset as u32, bytes })
     }
@@ -381,12 +386,11 @@ impl Player {
 
     /// A settlement of the next round, with decisions where policies are active.
     pub(crate) fn settlement(&mut self) -> Settle {
-        let meta = &self.state.meta;
-        let round = meta.settled.next();
-        let term = meta.term;
-        let members = self.state.queue.len();
-        let settings_version = meta.settings_version;
-        let open = OpenRound { round, term, base: meta.settled };
+        let round = self.state.rounds.settled.next();
+        let term = self.state.group.term;
+        let members = self.state.members.queue.len();
+        let settings_version = self.state.settings.version;
+        let open = OpenRound { round, term, base: self.state.rounds.settled };
 
         let report =
             testing::report(&self.state, |_| Presence::from_code([1, 1, 1, 1, 0, 2][self.draw.below(6) as usize]));
@@ -398,7 +402,7 @@ impl Player {
             open_since_ms: 5,
             secret: [7; 16],
             level: self.level,
-            ..testing::partial_report(&meta.cluster, open, Seat(0), members)
+            ..testing::partial_report(&self.state.group.cluster, open, Seat(0), members)
         };
         let payload = minicbor::to_vec(&partial).unwrap();
 
@@ -450,7 +454,7 @@ impl Player {
     /// The slot's active policy, and a random change of its memory.
     fn memory(&mut self, slot: Slot) -> (Option<Digest>, Vec<u8>) {
         let Some((digest, row)) = self.state.active(slot) else { return (None, Vec::new()) };
-        let len = row.description.memory_bytes as usize * self.state.queue.len();
+        let len = row.description.memory_bytes as usize * self.state.members.queue.len();
         let after: Vec<u8> = (0..len).map(|_| self.draw.below(40).saturating_sub(37) as u8).collect();
         (Some(digest), encode_delta(&vec![0; len], &after))
     }

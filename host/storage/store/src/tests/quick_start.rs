@@ -12,7 +12,7 @@ use crate::{Disk, FileKind, KEEP_SIGNED_ROOTS, LastApplied, Records, Store, Stor
 
 fn queue(store: &Store, steps: Vec<Step>, player: &Player) {
     let commands = steps.iter().map(|step| (step.entry.index, step.entry.command.clone().into())).collect();
-    let last_applied = LastApplied::without_log(&player.state.meta).unwrap();
+    let last_applied = LastApplied::without_log(&player.state.meta()).unwrap();
     store.queue(commands, steps.into_iter().flat_map(|step| step.writes).collect(), &last_applied, 1).unwrap();
 }
 

@@ -134,7 +134,7 @@ fn rounds_are_read_in_pages_and_one_by_one() {
         assert_eq!(&Command::Settle(Box::new(settle)), command);
     }
     assert_eq!(store.oldest_round().unwrap(), Some(RoundId(1)));
-    assert_eq!(store.round(player.state.meta.settled.next()).unwrap(), None);
+    assert_eq!(store.round(player.state.rounds.settled.next()).unwrap(), None);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn the_lines_of_an_account_add_up_to_its_balance() {
             lines.iter().map(|item| sign(&item.line) * item.line.points.0).sum()
         };
         assert_eq!(balance(Account::Earned(*node_id)), member.hot.earned.0, "{node_id}");
-        let wallet = player.state.wallets.get(node_id).map_or(0, |wallet| wallet.balance.0);
+        let wallet = player.state.ledger.wallets.get(node_id).map_or(0, |wallet| wallet.balance.0);
         assert_eq!(balance(Account::Wallet(*node_id)), wallet, "{node_id}");
 
         let plain: Vec<&LedgerLine> =

@@ -43,7 +43,7 @@ fn an_unfinished_upload_is_in_all_keyframes_and_takes_its_space_once() {
     let mut store = Store::open(&disk, limit).unwrap();
     store.shrink().unwrap();
     assert!(store.replay_starts().unwrap()[0] > first, "the keyframe that stored the upload is deleted");
-    let (index, row) = store.packed_state(player.state.meta.applied).unwrap().unwrap();
+    let (index, row) = store.packed_state(player.state.group.applied).unwrap().unwrap();
     assert!(row[0] <= 1, "every release reads a plain or deflated row");
     assert_eq!(unpack_state(index, &row).unwrap(), player.state);
 }
@@ -60,7 +60,7 @@ fn a_history_across_the_upgrade_is_replayed_and_leaves_nothing_behind() {
     commit(&store, &[player.apply(testing::raise_level(FeatureLevel::NEWEST, 0))]).unwrap();
     for _ in 0..3 {
         add_rounds(&store, &mut player, 25);
-        let index = player.state.meta.applied;
+        let index = player.state.group.applied;
         let mut state = store.state_at(LogIndex(index.0 - 1)).unwrap().unwrap();
         drop(state.apply(index, &store.entry(index).unwrap().unwrap()));
         assert_eq!(state, player.state);

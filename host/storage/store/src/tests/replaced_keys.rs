@@ -45,7 +45,7 @@ impl Story {
             if let Some(&new) = keys.get(at + 1) {
                 let fields = format!(r#""node":"{node}","new_key":"{new}""#);
                 story.accept(|player| player.signed(KEY_REPLACEMENT_TYPE, &fields, &[owner, new]));
-                story.replaced_at.push(LogIndex(story.player.state.meta.applied.0 + 1));
+                story.replaced_at.push(LogIndex(story.player.state.group.applied.0 + 1));
             }
             (0..3).for_each(|_| story.steps.push(story.player.settle()));
         }
@@ -69,7 +69,7 @@ impl Story {
         }
 
         let (last, snapshot) = queued.snapshot(&SpoolLocation::memory()).unwrap();
-        installed.install(&snapshot, &self.player.state.meta.cluster, last.applied).unwrap();
+        installed.install(&snapshot, &self.player.state.group.cluster, last.applied).unwrap();
         [stored(&self.steps, PLENTY, StatementLimits::default()), queued, installed]
     }
 
@@ -109,7 +109,7 @@ fn a_new_key_has_the_account_the_moves_and_the_bans_of_the_old_ones() {
         let earner = Earner { node: last, member: Some(member.profile.number) };
         let income = store.earnings(&[earner], &[0, u64::MAX]).unwrap().unwrap().income[0][0];
         assert!(income.compensations >= 150, "those of all three keys");
-        assert_eq!(super::earnings::sum(&income), member.hot.earned.0 + state.wallets[&last].balance.0);
+        assert_eq!(super::earnings::sum(&income), member.hot.earned.0 + state.ledger.wallets[&last].balance.0);
         let moved_wallet = (Account::Wallet(first), Account::Wallet(second));
         assert_eq!(lines.iter().filter(|item| (item.line.from, item.line.to) == moved_wallet).count(), 1);
 

@@ -12,9 +12,7 @@ use crate::{Disk, Store};
 /// The state without the bytes of components, as `state_at` returns it.
 fn without_bytes(state: &State) -> State {
     let mut state = state.clone();
-    for bytes in state.components.values_mut() {
-        *bytes = [].into();
-    }
+    state.policies.for_test().components.update(|_| true, |bytes| *bytes = [].into());
     state
 }
 
@@ -31,10 +29,10 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
     for at in 1..=400 {
         let step = player.step();
         commit(&store, &[step]).unwrap();
-        past.insert(player.state.meta.applied, player.state.clone());
+        past.insert(player.state.group.applied, player.state.clone());
         if at % 90 == 0 {
             let stored = store.store_keyframe().unwrap();
-            assert_eq!(stored, Some(player.state.meta.applied));
+            assert_eq!(stored, Some(player.state.group.applied));
             assert_eq!(store.store_keyframe().unwrap(), stored, "a keyframe is stored once");
         }
     }
@@ -43,7 +41,7 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
         assert_state_at(&store, *index, expected);
     }
     assert_eq!(
-        store.state_at(LogIndex(player.state.meta.applied.0 + 1)).unwrap(),
+        store.state_at(LogIndex(player.state.group.applied.0 + 1)).unwrap(),
         None,
         "no state after the last applied index"
     );
@@ -67,9 +65,9 @@ fn a_replay_continues_from_a_known_state_only_if_that_is_nearer_than_a_keyframe(
     let mark = Some(7);
     for (from, to, continues) in [(0, 1, true), (3, 3, true), (2, 4, true), (1, 3, false), (4, 3, false)] {
         let mut known = states[from].clone();
-        known.meta.last_backup_ms = mark;
-        let mut found = store.state_from(Some(known), states[to].meta.applied).unwrap().unwrap();
-        assert_eq!(found.meta.last_backup_ms.take() == mark, continues, "{from} to {to}");
+        known.restores.for_test().last_backup_ms = mark;
+        let mut found = store.state_from(Some(known), states[to].group.applied).unwrap().unwrap();
+        assert_eq!(found.restores.for_test().last_backup_ms.take() == mark, continues, "{from} to {to}");
         assert_eq!(without_bytes(&found), without_bytes(&states[to]));
     }
 }
@@ -94,20 +92,20 @@ fn states_from_before_the_stored_history_are_unavailable() {
 
     assert_eq!(store.entry(LogIndex(1)).unwrap(), None, "the oldest entry was deleted");
     assert_eq!(store.state_at(LogIndex(1)).unwrap(), None);
-    assert_state_at(&store, last.meta.applied, &last);
-    assert_state_at(&store, player.state.meta.applied, &player.state);
+    assert_state_at(&store, last.group.applied, &last);
+    assert_state_at(&store, player.state.group.applied, &player.state);
 
     // States are available from the oldest remaining keyframe on, and none before it.
     let oldest = (1..).find(|at| store.entry(LogIndex(*at)).unwrap().is_some()).unwrap();
     let is_available = |at: u64| store.state_at(LogIndex(at)).unwrap().is_some();
-    let first_available = (oldest..=player.state.meta.applied.0).find(|at| is_available(*at)).unwrap();
+    let first_available = (oldest..=player.state.group.applied.0).find(|at| is_available(*at)).unwrap();
     assert!(first_available > oldest, "no keyframe is left for the oldest entries: {first_available} {oldest}");
     assert!(
         (1..oldest - 1).chain(oldest..first_available).step_by(7).all(|at| !is_available(at)),
         "{first_available} {oldest}"
     );
     assert!(
-        (first_available..=player.state.meta.applied.0).step_by(seeds(200, 40, 40)).all(is_available),
+        (first_available..=player.state.group.applied.0).step_by(seeds(200, 40, 40)).all(is_available),
         "{first_available} {oldest}"
     );
 }
@@ -119,7 +117,7 @@ fn a_complete_history_is_replayed_although_it_lacks_keyframes() {
     commit(&store, &steps).unwrap();
     let steps: Vec<_> = (0..600).map(|_| player.settle()).collect();
     commit(&store, &steps).unwrap();
-    assert_state_at(&store, player.state.meta.applied, &player.state);
+    assert_state_at(&store, player.state.group.applied, &player.state);
 }
 
 #[test]
@@ -139,7 +137,7 @@ fn opening_a_file_creates_its_missing_tables() {
         }
 
         let store = Store::open(&disk, PLENTY).unwrap();
-        assert_state_at(&store, player.state.meta.applied, &player.state);
+        assert_state_at(&store, player.state.group.applied, &player.state);
         assert!(store.store_keyframe().unwrap().is_some());
         assert_eq!(store.load().unwrap(), player.state);
     }

@@ -80,7 +80,7 @@ fn a_component_at_the_end_of_the_file_does_not_prevent_compaction() {
         let chunk = Chunk { component, size: whole.len() as u32, offset, bytes: bytes.to_vec() };
         commit(&store, &[player.apply(Command::Chunk(chunk))]).unwrap();
     }
-    assert!(player.state.components.contains_key(&component));
+    assert!(player.state.policies.components.contains_key(&component));
     drop(store);
     let before = disk.occupied_bytes();
 

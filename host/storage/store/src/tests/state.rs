@@ -59,7 +59,7 @@ fn a_large_upload_writes_only_its_new_rows_and_leaves_none_behind() {
         commit(&store, &steps).unwrap();
         assert!(store.load().unwrap() == player.state);
     }
-    assert!(player.state.uploads.is_empty());
+    assert!(player.state.policies.uploads.is_empty());
 }
 
 #[test]

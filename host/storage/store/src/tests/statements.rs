@@ -115,13 +115,13 @@ fn a_position_from_before_rounds_were_added_up_expires_or_gives_the_right_sum() 
 fn old_days_are_deleted_by_age_and_by_size() {
     let (player, steps) = nine_days();
     let defaults = StatementLimits::default();
-    let age = |store: &Store| (player.state.meta.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
+    let age = |store: &Store| (player.state.clock.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
     let [full, all] = &*STORES;
 
     let three = stored(&steps, SMALL, StatementLimits { days: 3, ..defaults });
     let last_deleted = RoundId(three.lines_since().unwrap().unwrap().round.unwrap().0 - 1);
     let last_deleted = full.round(last_deleted).unwrap().unwrap();
-    assert!(age(&three) < 4 && player.state.meta.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
+    assert!(age(&three) < 4 && player.state.clock.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
 
     let bytes = |store: &Store| {
         let reader = redb::ReadableDatabase::begin_read(&store.database).unwrap();
@@ -181,7 +181,10 @@ fn a_dropped_policy_outlives_its_rounds_and_its_component_does_not() {
     let mut step = player.settle();
     step.writes.extend([RowWrite::Policy(digest, None), RowWrite::Component(row.component, None)]);
     commit(&store, &[step]).unwrap();
-    assert_eq!(store.past_component(row.component).unwrap().as_ref(), Some(&player.state.components[&row.component]));
+    assert_eq!(
+        store.past_component(row.component).unwrap().as_ref(),
+        Some(&player.state.policies.components[&row.component])
+    );
 
     (0..100).for_each(|_| commit(&store, &[player.settle()]).unwrap());
     assert_eq!(store.past_component(row.component).unwrap(), None);
@@ -211,7 +214,7 @@ fn a_dropped_component_takes_its_compressed_size_and_leaves_nothing_behind() {
     assert!((300..component.len() as u64 / 2_000).contains(&added), "{added} pieces");
 
     let transaction = store.database.begin_write().unwrap();
-    crate::state::rows::past_component::drop_up_to(&store.database, &transaction, player.state.meta.applied, &mut 0)
+    crate::state::rows::past_component::drop_up_to(&store.database, &transaction, player.state.group.applied, &mut 0)
         .unwrap();
     transaction.commit().unwrap();
     assert_eq!((store.past_component(digest).unwrap(), pieces(&store)), (None, before));

@@ -36,7 +36,7 @@ fn a_set_stays_open_if_its_end_is_not_known_as_committed() {
 
         let mut stopped = StoppedSuper::read(&state_file).unwrap();
         stopped.apply_log(&log_file).unwrap();
-        assert_eq!(stopped.state.validators.version, 3);
+        assert_eq!(stopped.state.records.validators.version, 3);
         assert_eq!(Vec::from_iter(stopped.open_sets.iter().map(|set| set.version)), expected);
     }
 }

@@ -1,8 +1,9 @@
 //! Cases with rounds: settles them in a simulated cluster, and compares the members' state with the expected one.
 
 use kernel::model::checks::CheckMode;
-use kernel::model::members::{OwnerKey, ReadingNames, Reported};
+use kernel::model::members::{ReadingNames, Reported};
 use kernel::model::policies::{Description, Slot};
+use kernel::state::simulations::AssumedMember;
 use kernel::{Digest, NodeId, Points, Settings, State};
 use policy::Admitted;
 use toml::Spanned;
@@ -164,20 +165,16 @@ impl Case {
     fn set_start(&self, state: &mut State) {
         let start = &self.keys.start;
         for at in 0..self.member_count() {
-            let Some(member) = state.members.get_mut(&node(at)) else { continue };
-            member.hot.age = PerMember::value_at(start.age.as_ref(), at).unwrap_or(member.hot.age);
-            member.hot.strikes = PerMember::value_at(start.strikes.as_ref(), at).unwrap_or_default();
-            member.profile.class = PerMember::value_at(start.class.as_ref(), at).unwrap_or_default();
-
-            member.profile.labels = start.labels.as_ref().and_then(|all| all.get(at)).map(|labels| labels.0.clone());
-            if let Some(name) = start.owner.as_ref().and_then(|all| all.get(at)).filter(|name| !name.is_empty()) {
-                member.profile.owner.get_or_insert_default().key =
-                    Some(OwnerKey::new(NodeId(Digest::of(name.as_bytes()).0)));
-            }
-
-            let earned = Points(PerMember::value_at(start.earned.as_ref(), at).unwrap_or_default().into());
-            member.hot.earned = earned;
-            state.meta.treasury = state.meta.treasury.minus(earned);
+            let owner = start.owner.as_ref().and_then(|all| all.get(at)).filter(|name| !name.is_empty());
+            let assumed = AssumedMember {
+                age: PerMember::value_at(start.age.as_ref(), at),
+                strikes: PerMember::value_at(start.strikes.as_ref(), at).unwrap_or_default(),
+                class: PerMember::value_at(start.class.as_ref(), at).unwrap_or_default(),
+                labels: start.labels.as_ref().and_then(|all| all.get(at)).map(|labels| labels.0.clone()),
+                owner: owner.map(|name| NodeId(Digest::of(name.as_bytes()).0)),
+                earned: Points(PerMember::value_at(start.earned.as_ref(), at).unwrap_or_default().into()),
+            };
+            state.assume_member(&node(at), assumed);
         }
     }
 

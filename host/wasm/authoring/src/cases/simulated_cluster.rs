@@ -67,7 +67,7 @@ impl SimulatedCluster {
     }
 
     fn apply(&mut self, command: &Command) -> Result<(), RejectedCommand> {
-        let outcome = self.state.apply(LogIndex(self.state.meta.applied.0 + 1), command);
+        let outcome = self.state.apply(LogIndex(self.state.group.applied.0 + 1), command);
         for event in outcome.events {
             if let ClusterEvent::Round(record) = event {
                 let round = record.round.0;
@@ -178,7 +178,7 @@ impl SimulatedCluster {
         self.act_for_owners(&presence);
 
         let report = self.report(suspect, &presence, start);
-        self.now_ms = self.now_ms.saturating_add(self.state.meta.settings.interval_ms);
+        self.now_ms = self.now_ms.saturating_add(self.state.settings.active.interval_ms);
         let decision = DecisionInputs::gather(&self.state, report, Vec::new(), self.now_ms);
         let (ban, reward) = match slot {
             Slot::Ban => (Some(policy), None),
@@ -198,7 +198,7 @@ impl SimulatedCluster {
         };
         if let (Some(inputs), Some(fault)) = (inputs, fault) {
             let number = |node: &NodeId| node.0[24..].iter().fold(0_u64, |n, byte| n << 8 | u64::from(*byte));
-            let names = self.state.queue.iter().map(|node| format!("member-{}", number(node))).collect();
+            let names = self.state.members.queue.iter().map(|node| format!("member-{}", number(node))).collect();
             if self.failed_call.is_none() || !inputs.members.is_empty() {
                 self.failed_call = Some(Box::new(FailedCall { inputs, names, fault: fault.clone() }));
             }
@@ -227,22 +227,20 @@ impl SimulatedCluster {
     fn act_for_owners(&mut self, presence: &[char]) {
         let window = Window { start_ms: self.now_ms, end_ms: u64::MAX };
         for (at, letter) in presence.iter().enumerate() {
-            let Some(member) = self.state.members.get_mut(&node(at)) else { continue };
-            member.profile.owner.get_or_insert_default().windows =
-                if *letter == 'm' { vec![window] } else { Vec::new() };
-            if *letter == 'o' && member.hot.queue_state == QueueState::Queued {
-                member.hot.queue_state = QueueState::Leaving;
+            self.state.assume_maintenance(&node(at), if *letter == 'm' { vec![window] } else { Vec::new() });
+            if *letter == 'o' {
+                self.state.assume_goodbye(&node(at));
             }
         }
     }
 
     fn report(&self, suspect: bool, presence: &[char], start: &Start) -> Report {
-        let queue = &self.state.queue;
+        let queue = &self.state.members.queue;
         let index_of = |member: &NodeId| member.0[24..].iter().fold(0_usize, |n, b| n << 8 | usize::from(*b)) - 1;
         let letters: Vec<(usize, char)> =
             queue.iter().map(index_of).map(|at| (at, presence.get(at).copied().unwrap_or('?'))).collect();
         let value_at = |column: Option<&PerMember<u32>>, at: usize| PerMember::value_at(column, at).unwrap_or_default();
-        let mode = self.state.meta.settings.check_mode();
+        let mode = self.state.settings.active.check_mode();
         let is_enforced = mode == CheckMode::Enforce;
         let members = letters.len();
         let rtt = |(at, letter): &(usize, char)| {
@@ -259,8 +257,8 @@ impl SimulatedCluster {
         }
 
         Report {
-            round: self.state.meta.settled.next(),
-            term: self.state.meta.term,
+            round: self.state.rounds.settled.next(),
+            term: self.state.group.term,
             presence: letters
                 .iter()
                 .map(|(_, letter)| match letter {

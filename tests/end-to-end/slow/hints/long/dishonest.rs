@@ -34,7 +34,7 @@ pub fn a_super_with_a_wrong_state_is_replaced() {
     running.pop().unwrap().stop();
     let store = Store::open(&Disk::file(wrong.folder.join("data/super.redb")), u64::MAX).unwrap();
     let mut state = store.load().unwrap();
-    state.meta.treasury = state.meta.treasury.minus(Points(20_000));
+    state.ledger.treasury = state.ledger.treasury.minus(Points(20_000));
     let wallet = Wallet { balance: Points(20_000), ..Default::default() };
     let writes = [RowWrite::Wallet(NodeId([9; 32]), Some(wallet)), RowWrite::Meta(Box::new(state.meta))];
     store.commit_log(&[], &writes, &store.last_applied().unwrap()).unwrap();
@@ -71,8 +71,8 @@ pub fn a_super_that_forges_is_removed() {
 async fn lie(part: &SuperPart) -> bool {
     let now_ms = part.group.now_ms();
     let inputs = part.group.read(|state| {
-        let open = OpenRound { round: state.meta.settled.next(), term: state.meta.term, base: state.meta.settled };
-        DecisionInputs::gather(state, merge::merge(state, &open, &state.queue, &[]), Vec::new(), now_ms)
+        let open = OpenRound { round: state.rounds.settled.next(), term: state.group.term, base: state.rounds.settled };
+        DecisionInputs::gather(state, merge::merge(state, &open, &state.members.queue, &[]), Vec::new(), now_ms)
     });
     let prepared =
         |slot| part.group.read(|state| part.policies.prepared(state, &inputs.policy(slot)?, policy::Purpose::Live));

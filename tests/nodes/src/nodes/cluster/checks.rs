@@ -30,7 +30,7 @@ async fn checks_continue_with_a_new_leader_and_on_a_restarted_super() {
 
     let (old, leader) = cluster.leading().await;
     cluster.kill(old).await;
-    let settled = leader.read(|state| state.meta.settled);
+    let settled = leader.read(|state| state.rounds.settled);
     status(&member, |status| status.status.round > settled.plus(1) && passes(status) == 2).await;
 
     cluster.start(old).await;

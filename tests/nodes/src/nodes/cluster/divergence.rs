@@ -17,7 +17,7 @@ const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000
 /// Three supers that compare their states.
 async fn three_supers() -> TestCluster {
     let cluster = TestCluster::of(3, 500).await;
-    until(&cluster.leader().await, |state| state.meta.level == FeatureLevel::NEWEST).await;
+    until(&cluster.leader().await, |state| state.settings.level == FeatureLevel::NEWEST).await;
     cluster.rounds(2).await;
     cluster
 }
@@ -34,7 +34,7 @@ fn damage(cluster: &TestCluster, at: usize) -> Group {
         former: None,
     };
     wrong.damage_state(|state| {
-        state.wallets.insert(follower_key(0).id(), wallet);
+        state.ledger.for_test().wallets.insert(follower_key(0).id(), wallet);
     });
     wrong
 }
@@ -76,8 +76,8 @@ async fn assert_excluded(node: &Node) {
 async fn assert_others_continue(cluster: &TestCluster, wrong: usize) {
     for (_, right) in cluster.supers.iter().enumerate().filter(|(at, _)| *at != wrong) {
         let group = group(right.node());
-        let settled = group.read(|state| state.meta.settled.0);
-        until(&group, |state| state.meta.settled.0 >= settled + 2).await;
+        let settled = group.read(|state| state.rounds.settled.0);
+        until(&group, |state| state.rounds.settled.0 >= settled + 2).await;
         let advice = format!("replace super-{}", wrong + 1);
         wait_for_alert(right.node(), |alert| alert.hint.contains(&advice)).await;
         wait_for_alerts(right.node(), &["state_diverged"]).await;

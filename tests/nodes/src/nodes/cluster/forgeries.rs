@@ -12,7 +12,7 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     let (cluster, mut nodes) = start_cluster(3).await;
     nodes.push(start_validator(&cluster, 1, 0).await);
     let (leads, leader) = cluster.leading().await;
-    until(&leader, |state| state.meta.level == FeatureLevel::NEWEST).await;
+    until(&leader, |state| state.settings.level == FeatureLevel::NEWEST).await;
 
     let owner = follower_key(0);
     let planted = &cluster.supers[(leads + 1) % 3];
@@ -41,7 +41,7 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
         let group = group(node);
         until(&group, |state| state.open_forgeries().any(|forgery| forgery.count == count)).await;
         group.read(|state| {
-            assert_eq!((state.wallets[&owner.id()].balance.0, state.wallets.get(&thief)), (5, None));
+            assert_eq!((state.ledger.wallets[&owner.id()].balance.0, state.ledger.wallets.get(&thief)), (5, None));
         });
 
         // Alerts are evaluated at intervals, so the first one may count fewer requests.

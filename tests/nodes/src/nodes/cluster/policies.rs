@@ -70,7 +70,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
         panic!("not activated")
     };
     assert_eq!(memory_empty, 0, "the same schema");
-    until(&leader, |state| is_active(state, policy) && state.meta.settled >= round).await;
+    until(&leader, |state| is_active(state, policy) && state.rounds.settled >= round).await;
 
     // The restarted super's disk contains the log, but its compiled code is lost.
     cluster.start(dies).await;
@@ -262,7 +262,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
         loop {
             cluster.rounds(1).await;
             let (now, leader) = cluster.leading().await;
-            let last = leader.read(|state| state.meta.settled.0);
+            let last = leader.read(|state| state.rounds.settled.0);
             let decided = ban_record(cluster.supers[now].node(), last).unwrap();
             if now != at && decided.called && decided.fault.is_none() {
                 return (now, decided.policy, leader);
@@ -282,7 +282,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     .await;
 
     // A suspect round does not call the policy.
-    let last = leader.read(|state| state.meta.settled.0);
+    let last = leader.read(|state| state.rounds.settled.0);
     let records: Vec<_> = (from.0..=last).map(|round| ban_record(cluster.supers[now].node(), round).unwrap()).collect();
     let slow_ones = records.iter().filter(|record| kind(record) == Some(FaultKind::Deadline)).count();
     assert!(slow_ones >= 3 && records.iter().all(|record| record.policy == Some(slow)), "{records:?}");

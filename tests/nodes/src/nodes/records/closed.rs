@@ -9,7 +9,7 @@ async fn only_members_get_the_records_of_a_closed_network() {
     let (cluster, validators) = start_cluster(1, 1).await;
     let member = cluster.follower(1).await;
     let expelled = cluster.follower(2).await;
-    until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+    until(cluster.supers()[0], "the level", |state| (state.settings.level == FeatureLevel::NEWEST).then_some(())).await;
 
     let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     wait_until_stored(&expelled, submit(&member, "open").await.0).await;

@@ -29,7 +29,7 @@ async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart()
 
     let other = submit_once((&records, &keys), author, &key, b"other", now_ms).await;
     assert_eq!(other.map_err(|problem| problem.code), Err(Code::KeyUsed));
-    assert_eq!(cluster.leader().await.read(|state| state.meta.records.sequence), 1);
+    assert_eq!(cluster.leader().await.read(|state| state.records.counters.sequence), 1);
     stop_all(cluster, validators, followers).await;
 }
 

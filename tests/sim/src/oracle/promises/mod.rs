@@ -103,7 +103,7 @@ impl World {
             return;
         }
 
-        let violation = format!("{promise:?}, round {}: {text}", self.oracle.state.meta.settled);
+        let violation = format!("{promise:?}, round {}: {text}", self.oracle.state.rounds.settled);
         self.log_event(|_| format!("broken promise: {violation}"));
         self.oracle.promises.broken.insert(promise, violation);
     }

@@ -60,7 +60,7 @@ impl World {
         let (number, standing, strikes) = (member.profile.number, member.hot.standing, member.hot.strikes);
         let (_, _, strikes_before, _) = round.before[&number];
         let points = record.members.iter().position(|other| *other == number).map_or(0, |row| record.points[row]);
-        let (observation, interval_ms) = (state.facts_of(member).observation, state.meta.settings.interval_ms);
+        let (observation, interval_ms) = (state.facts_of(member).observation, state.settings.active.interval_ms);
         let describe = |world: &Self, loss: &str| {
             format!("{} works, but {loss}: {observation} with rounds of {interval_ms} ms", world.name_of(at))
         };

@@ -47,5 +47,5 @@ fn network_health(state: &State) -> NetworkHealth {
 
     let old = OldPoolView::of(state).map(|old| old.reason);
     let pool = PoolHealth { size: state.pool().len() as u64, old, is_enforced: true };
-    NetworkHealth::of(&members, Some(pool), None, state.meta.suspect, &[])
+    NetworkHealth::of(&members, Some(pool), None, state.rounds.suspect, &[])
 }

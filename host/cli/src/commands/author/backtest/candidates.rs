@@ -163,7 +163,7 @@ impl Library {
     fn load_past(&self, state: &State, digest: Digest, row: &PolicyRow) -> Result<(), Failure> {
         let slot = row.slot;
         let unavailable = |why: String| {
-            let round = state.meta.settled.next();
+            let round = state.rounds.settled.next();
             Failure::new(
                 format!("cannot run the {slot} policy of round {round}: {why}"),
                 "start after its last round with --from",
@@ -171,7 +171,7 @@ impl Library {
         };
 
         // A state from a keyframe has no bytes of components.
-        let bytes = match (state.components.get(&row.component).filter(|bytes| !bytes.is_empty()), &self.api) {
+        let bytes = match (state.policies.components.get(&row.component).filter(|bytes| !bytes.is_empty()), &self.api) {
             (Some(bytes), _) => bytes.to_vec(),
             (None, Some(api)) => {
                 fetch(api, &format!("/v1/history/components/{}", row.component)).map_err(|failure| {

@@ -62,7 +62,7 @@ pub fn dry_run(
 
     let mut view = block_on(compare_with_active(api, &candidate.row))?;
     // Only a run up to the last round ends with the present labels.
-    let state = run.as_ref().map(Run::state).filter(|state| state.meta.settled >= active.last);
+    let state = run.as_ref().map(Run::state).filter(|state| state.rounds.settled >= active.last);
     view.notes.extend(state.and_then(|state| state.missing_label_values(&candidate.row)).map(|it| it.to_string()));
     Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.into(), differences, ..view })))
 }

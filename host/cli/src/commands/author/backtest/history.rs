@@ -89,9 +89,9 @@ impl History {
         let _ = rustix::process::setpriority_process(None, NICENESS);
 
         let mut state = self.excerpt.state().map_err(|error| unreadable(&error))?;
-        self.position = state.meta.applied;
+        self.position = state.group.applied;
         self.page = ExcerptPage::default();
-        while state.meta.settled.next() < self.excerpt.first_round {
+        while state.rounds.settled.next() < self.excerpt.first_round {
             let (index, command) = self.next_entry()?.ok_or_else(no_rounds)?;
             state.replay(index, &command);
         }

@@ -75,7 +75,7 @@ impl Plan {
         match pairs.iter().find(|pair| is_running(&pair.guarded) && pair.guarded.score().rounds != self.rounds) {
             None => Ok(pairs),
             Some(pair) => Err(Failure::new(
-                format!("round {} cannot be replayed", pair.guarded.state().meta.settled.next()),
+                format!("round {} cannot be replayed", pair.guarded.state().rounds.settled.next()),
                 "use the same release as the super, or leave this round out with --from or --to",
             )),
         }

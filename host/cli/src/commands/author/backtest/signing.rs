@@ -38,7 +38,7 @@ pub fn run(
 ) -> Result<SigningReport, Failure> {
     let first = history.first_round();
     let mut report = SigningReport {
-        cluster: state.meta.cluster.to_string(),
+        cluster: state.group.cluster.to_string(),
         rounds: (first, first + history.rounds() - 1),
         policies: policies.into_iter().map(|policy| (policy, SigningScore::default())).collect(),
         config_notes: Vec::new(),
@@ -82,7 +82,7 @@ impl SigningReport {
             if batches.len() == BATCHES {
                 self.add(&std::mem::take(&mut batches), threads)?;
             }
-            bar.set_position(state.meta.settled.0.saturating_sub(history.first_round()));
+            bar.set_position(state.rounds.settled.0.saturating_sub(history.first_round()));
         }
 
         self.add(&batches, threads)?;

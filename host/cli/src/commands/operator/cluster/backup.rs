@@ -103,7 +103,7 @@ impl Backup {
 
         let bytes = writer.bytes();
         let (file, remark) = commit(writer, &destination, &records)?;
-        let cluster = state.meta.cluster.to_string();
+        let cluster = state.group.cluster.to_string();
         let grade = records.grade();
         if grade == Grade::Complete && !may_be_old && !destination.is_device() {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;

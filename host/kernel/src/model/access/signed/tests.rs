@@ -24,14 +24,14 @@ pub(crate) fn sign(payload_type: &str, signers: &[u8], payload: &str) -> Proof {
 
 /// A payload with these fields, which is valid for an hour.
 pub(crate) fn payload(state: &State, fields: &str) -> String {
-    format!(r#"{{"cluster":"{}","expires_ms":{},{fields}}}"#, state.meta.cluster, state.meta.stamp_ms + 3_600_000)
+    format!(r#"{{"cluster":"{}","expires_ms":{},{fields}}}"#, state.group.cluster, state.clock.stamp_ms + 3_600_000)
 }
 
 pub(crate) fn signed(state: &State, payload_type: &str, signers: &[u8], fields: &str) -> Result<Command, ProofError> {
     sign(payload_type, signers, &payload(state, fields)).command(
         payload_type,
-        &state.meta.cluster,
-        state.meta.stamp_ms,
+        &state.group.cluster,
+        state.clock.stamp_ms,
         None,
     )
 }
@@ -57,7 +57,7 @@ impl World {
     }
 
     pub(crate) fn balance(&self, number: u8) -> i64 {
-        self.state.wallets.get(&id(number)).map_or(0, |wallet| wallet.balance.0)
+        self.state.ledger.wallets.get(&id(number)).map_or(0, |wallet| wallet.balance.0)
     }
 }
 
@@ -105,7 +105,7 @@ fn a_super_cannot_invent_or_change_a_request() {
 #[test]
 fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
     let state = World::with_keys(&[]).state;
-    let other = ClusterId { genesis: Genesis([8; 16]), ..state.meta.cluster.clone() };
+    let other = ClusterId { genesis: Genesis([8; 16]), ..state.group.cluster.clone() };
     let one = id(1);
     let two = id(2);
     let requests = [
@@ -124,10 +124,10 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
     for (payload_type, signers, fields) in &requests {
         let proof = sign(payload_type, signers, &payload(&state, fields));
         let read = |proof: &Proof, payload_type, cluster| proof.command(payload_type, cluster, 0, None).map(|_| ());
-        assert_eq!(read(&proof, payload_type, &state.meta.cluster), Ok(()), "{payload_type}");
+        assert_eq!(read(&proof, payload_type, &state.group.cluster), Ok(()), "{payload_type}");
         assert!(matches!(read(&proof, payload_type, &other), Err(ProofError::Cluster(_))));
         for (other_type, ..) in requests.iter().filter(|(other_type, ..)| other_type != payload_type) {
-            assert!(matches!(read(&proof, other_type, &state.meta.cluster), Err(ProofError::Signature(_))));
+            assert!(matches!(read(&proof, other_type, &state.group.cluster), Err(ProofError::Signature(_))));
         }
 
         // These copies come from a proof that has been verified.
@@ -138,13 +138,13 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
         other_signature.signatures[0].1.0[0] ^= 1;
         other_signer.signatures[0].0 = id(9);
         for proof in [other_payload, other_signature, other_signer] {
-            assert!(matches!(read(&proof, payload_type, &state.meta.cluster), Err(ProofError::Signature(_))));
+            assert!(matches!(read(&proof, payload_type, &state.group.cluster), Err(ProofError::Signature(_))));
         }
 
         let fewer = Proof { signatures: proof.signatures[1..].to_vec(), ..proof.clone() };
         let twice = Proof { signatures: [&proof.signatures[..1], &proof.signatures[..1]].concat(), ..proof.clone() };
         for proof in [fewer, twice] {
-            assert!(matches!(read(&proof, payload_type, &state.meta.cluster), Err(ProofError::Signers(_))));
+            assert!(matches!(read(&proof, payload_type, &state.group.cluster), Err(ProofError::Signers(_))));
         }
     }
 }
@@ -153,7 +153,7 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
 fn a_payload_is_read_as_people_save_it_and_has_one_meaning() {
     let state = World::with_keys(&[]).state;
     let is_valid =
-        |text: String| sign(CLAIM_TYPE, &[1], &text).command(CLAIM_TYPE, &state.meta.cluster, 0, None).is_ok();
+        |text: String| sign(CLAIM_TYPE, &[1], &text).command(CLAIM_TYPE, &state.group.cluster, 0, None).is_ok();
     assert!(is_valid(format!("\u{feff}{}\r\n", payload(&state, r#""sequence":1,"amount":1,"to":null"#))));
 
     for fields in
@@ -161,5 +161,5 @@ fn a_payload_is_read_as_people_save_it_and_has_one_meaning() {
     {
         assert!(!is_valid(payload(&state, fields)), "{fields}");
     }
-    assert!(!is_valid(format!(r#"["{}",1,1,null,1,null]"#, state.meta.cluster)));
+    assert!(!is_valid(format!(r#"["{}",1,1,null,1,null]"#, state.group.cluster)));
 }

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Damping, FORGET_ROUNDS, MAX_REMEMBERED_ROUNDS};
 use crate::model::checks::finding::Finding;
-use crate::{Feature, Meta, RoundId, Settings};
+use crate::{Feature, FeatureLevel, RoundId, Settings};
 
 /// The [period](Settings::period_rounds) without a failure after which a member's earlier ones are forgotten.
 /// No wait has more rounds.
@@ -30,11 +30,17 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    pub(crate) fn after(before: Option<Self>, finding: Finding, round: RoundId, meta: &Meta) -> Option<Self> {
+    pub(crate) fn after(
+        before: Option<Self>,
+        finding: Finding,
+        round: RoundId,
+        level: FeatureLevel,
+        settings: &Settings,
+    ) -> Option<Self> {
         match finding {
-            Finding::Passed { .. } => before?.after_pass(round, meta),
+            Finding::Passed { .. } => before?.after_pass(round, level, settings),
             Finding::Shared(_) | Finding::CatchingUp { .. } => {
-                before?.after_shared_failure(finding.has_reply(), round, meta)
+                before?.after_shared_failure(finding.has_reply(), round, level, settings)
             }
             Finding::Failed { has_reply, .. } => {
                 Some(Self { is_failing: true, was_silent: !has_reply, ..before.unwrap_or_default() })
@@ -43,26 +49,29 @@ impl Backoff {
         }
     }
 
-    fn after_pass(self, round: RoundId, meta: &Meta) -> Option<Self> {
+    fn after_pass(self, round: RoundId, level: FeatureLevel, settings: &Settings) -> Option<Self> {
         if self.is_failing {
             return Some(Self { recoveries: self.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
 
-        let steady_rounds = if meta.level.has(Feature::FittedPeriods) {
-            meta.settings.period_rounds(STEADY_ROUNDS)
-        } else {
-            STEADY_ROUNDS
-        };
+        let steady_rounds =
+            if level.has(Feature::FittedPeriods) { settings.period_rounds(STEADY_ROUNDS) } else { STEADY_ROUNDS };
         if round.since(self.recovered) >= steady_rounds {
             return None;
         }
         Some(self)
     }
 
-    fn after_shared_failure(self, has_reply: bool, round: RoundId, meta: &Meta) -> Option<Self> {
+    fn after_shared_failure(
+        self,
+        has_reply: bool,
+        round: RoundId,
+        level: FeatureLevel,
+        settings: &Settings,
+    ) -> Option<Self> {
         // While the origin is stopped, a reply is the only recovery that a port can show.
         if has_reply && self.was_silent {
-            return self.after_pass(round, meta);
+            return self.after_pass(round, level, settings);
         }
         if self.recoveries == 0 {
             return None;

@@ -32,7 +32,7 @@ fn settle(world: &mut World, seats: &[Conclusion], others: &[Ip]) -> [Option<Ip>
     let others = passed(others);
     let mut partials = Vec::new();
     for (conclusion, seat) in seats.iter().zip(0..) {
-        let mut targets = Targets::of(&world.state, &world.state.queue);
+        let mut targets = Targets::of(&world.state, &world.state.members.queue);
         let mut partial = checked(seat, "ppp");
         let columns = &mut partial.checks.as_mut().unwrap().columns;
         for (at, conclusion) in [conclusion, &others, &others].into_iter().enumerate() {

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::checks::failure::legacy::{Failure, OPEN_END};
+use crate::model::checks::failure::legacy::{CauseSeen, Failure};
 use crate::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckResult, HostReason, Verdict};
 use crate::model::members::Member;
 use crate::model::rounds::{Presence, Report, fact};
@@ -32,11 +32,11 @@ pub(crate) const MAX_EXCUSE_MS: u64 = 7 * MAX_CATCH_UP_MS;
 
 impl Failure {
     fn is_open(&self, state: &State, round: RoundId) -> bool {
-        !self.is_accepted && round.since(self.since).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
+        !self.is_accepted && round.since(self.since).saturating_mul(state.settings.active.interval_ms) < MAX_EXCUSE_MS
     }
 
     fn is_excused(&self, state: &State, round: RoundId) -> bool {
-        self.is_open(state, round) && round <= self.excused_until
+        self.is_open(state, round) && self.cause.excuses(round)
     }
 }
 
@@ -51,6 +51,27 @@ enum Comparison {
     Equality,
     /// The verdict depends on the date.
     Date,
+}
+
+impl Comparison {
+    /// Whether two failures are of one kind.
+    fn are_alike(self, one: Verdict, other: Verdict) -> bool {
+        one.reason == other.reason && (self != Self::Equality || one.value == other.value)
+    }
+}
+
+/// What a round shows about one member.
+pub(crate) struct Assessment {
+    /// Its failures after the round; `None` if it passes, or has had none that can have a common cause.
+    pub(crate) failure: Option<Failure>,
+    /// Whether the round's own failure is excused.
+    is_excused: bool,
+}
+
+impl Assessment {
+    const fn unexcused(failure: Option<Failure>) -> Self {
+        Self { failure, is_excused: false }
+    }
 }
 
 /// The checks of the round after the last settled one, prepared for comparisons.
@@ -70,15 +91,22 @@ pub(crate) struct Evidence<'a> {
 struct Times {
     /// The durations of the checks that passed, µs.
     passed: Vec<i64>,
-    /// For each reason that measures a time: its values, and how many of them failed.
-    by_reason: BTreeMap<u16, (Vec<i64>, usize)>,
+    /// For each reason that measures a time.
+    by_reason: BTreeMap<u16, Measured>,
+}
+
+#[derive(Default)]
+struct Measured {
+    values: Vec<i64>,
+    /// How many of them failed.
+    failed: usize,
 }
 
 impl<'a> Evidence<'a> {
     pub(crate) fn gather(state: &'a State, checks: &'a CheckReport) -> Self {
         let row = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
-        let round = state.meta.settled.next();
+        let round = state.rounds.settled.next();
         let mut evidence = Self { state, checks, round, reasons, times: BTreeMap::new(), equal: BTreeMap::new() };
 
         if checks.counts().failed > 0 {
@@ -108,14 +136,14 @@ impl<'a> Evidence<'a> {
                 CheckOutcome::Unknown => continue,
             }
             if matches!(self.comparison(verdict), Some(Comparison::Value(_))) {
-                let (values, failed) = times.by_reason.entry(verdict.reason).or_default();
+                let Measured { values, failed } = times.by_reason.entry(verdict.reason).or_default();
                 values.push(verdict.value);
                 *failed += usize::from(verdict.outcome == CheckOutcome::Failed);
             }
         }
 
         times.passed.sort_unstable();
-        times.by_reason.values_mut().for_each(|(values, _)| values.sort_unstable());
+        times.by_reason.values_mut().for_each(|measured| measured.values.sort_unstable());
         times
     }
 
@@ -128,11 +156,11 @@ impl<'a> Evidence<'a> {
         for (member, result) in queued.chain(others.map(|member| (member, None))) {
             let stored = Failure::of(member);
             let latest = result.map(|result| result.verdict).filter(|it| it.outcome != CheckOutcome::Unknown);
-            if let Some(verdict) = latest.or(stored.map(|failure| failure.verdict))
-                && verdict.outcome == CheckOutcome::Failed
-                && member.hot.last_up > RoundId(0)
-                && stored.is_none_or(|failure| failure.is_open(self.state, self.round))
-            {
+            let Some(verdict) = latest.or(stored.map(|failure| failure.verdict)) else { continue };
+
+            let has_worked = member.hot.last_up > RoundId(0);
+            let may_excuse_others = stored.is_none_or(|failure| failure.is_open(self.state, self.round));
+            if verdict.outcome == CheckOutcome::Failed && has_worked && may_excuse_others {
                 *equal.entry((verdict.reason, verdict.value)).or_default() += 1;
             }
         }
@@ -145,56 +173,57 @@ impl<'a> Evidence<'a> {
         let Some(times) = self.times.get(&seat) else { return false };
         match comparison {
             // Both numbers include the failure itself.
-            Comparison::Value(_) => times.by_reason.get(&verdict.reason).is_some_and(|(values, failed)| {
+            Comparison::Value(_) => times.by_reason.get(&verdict.reason).is_some_and(|Measured { values, failed }| {
                 2 * count_similar(values, verdict.value) > times.passed.len() + failed + 1
             }),
             Comparison::Duration => 2 * count_similar(&times.passed, duration_us.into()) > times.passed.len(),
             Comparison::Equality => {
-                let needed = MIN_EQUAL.max(self.state.queue.len().div_ceil(EQUAL_DIVISOR));
+                let needed = MIN_EQUAL.max(self.state.members.queue.len().div_ceil(EQUAL_DIVISOR));
                 self.equal.get(&(verdict.reason, verdict.value)).is_some_and(|members| *members >= needed)
             }
-            Comparison::Date => self.state.meta.suspected_offset_ms().is_some(),
+            Comparison::Date => self.state.suspected_offset_ms().is_some(),
         }
     }
 
-    /// The failure of the member at a position after this round, and whether this round's is excused.
-    pub(crate) fn assess(&self, at: usize, member: &Member) -> (Option<Failure>, bool) {
+    /// `at` is the position of the member.
+    pub(crate) fn assess(&self, at: usize, member: &Member) -> Assessment {
         let round = self.round;
         let stored = Failure::of(member);
         match self.checks.outcome(at) {
-            CheckOutcome::Passed => return (None, false),
+            CheckOutcome::Passed => return Assessment::unexcused(None),
             CheckOutcome::Failed if self.checks.mode == CheckMode::Enforce => {}
-            CheckOutcome::Failed | CheckOutcome::Unknown => return (stored, false),
+            CheckOutcome::Failed | CheckOutcome::Unknown => return Assessment::unexcused(stored),
         }
 
         // As with a void check, one super that may be wrong is enough.
         let common = self.checks.by_seat(at).find(|(seat, result)| self.is_common(*seat, *result));
         let result = common.map(|(_, result)| result).or_else(|| self.checks.result(at));
         let verdict = result.unwrap_or_default().verdict;
-        let Some(comparison) = self.comparison(verdict) else { return (stored, false) };
+        let Some(comparison) = self.comparison(verdict) else { return Assessment::unexcused(stored) };
 
-        let first = Failure { verdict, since: round, excused_until: RoundId(0), is_accepted: false };
+        let first = Failure { verdict, since: round, cause: CauseSeen::Never, is_accepted: false };
         let mut failure = stored.unwrap_or(first);
-        if common.is_some() {
-            failure.excused_until = OPEN_END;
-        } else if failure.excused_until == OPEN_END {
-            failure.excused_until = round.plus(self.catch_up_rounds(&failure));
-        }
-
-        let is_same = |other: Verdict| {
-            other.reason == verdict.reason && (comparison != Comparison::Equality || other.value == verdict.value)
+        failure.cause = match failure.cause {
+            _ if common.is_some() => CauseSeen::Showing,
+            CauseSeen::Showing => CauseSeen::Ended(round.plus(self.catch_up_rounds(&failure))),
+            CauseSeen::Never | CauseSeen::Ended(_) => failure.cause,
         };
-        // Another failure in between must not end the time to catch up.
-        if !is_same(failure.verdict) && (common.is_some() || failure.excused_until < round) {
+
+        if !comparison.are_alike(failure.verdict, verdict) {
+            // Another failure in between must not end the time to catch up.
+            let is_catching_up = common.is_none() && failure.cause.excuses(round);
+            if is_catching_up {
+                return Assessment::unexcused(Some(failure));
+            }
             failure.verdict = verdict;
         }
-        (Some(failure), is_same(failure.verdict) && failure.is_excused(self.state, round))
+        Assessment { failure: Some(failure), is_excused: failure.is_excused(self.state, round) }
     }
 
     /// Members also recover one by one. The first age that failed is about the limit, within which a working mirror
     /// synchronises. Without such a measure, the member gets as long again as it has failed.
     fn catch_up_rounds(&self, failure: &Failure) -> u64 {
-        let interval_ms = self.state.meta.settings.interval_ms.max(1);
+        let interval_ms = self.state.settings.active.interval_ms.max(1);
         let time_ms = match self.comparison(failure.verdict) {
             Some(Comparison::Value(unit_us)) => failure.verdict.value.unsigned_abs().saturating_mul(unit_us) / 1_000,
             Some(Comparison::Equality) => self.round.since(failure.since).saturating_mul(interval_ms),
@@ -226,8 +255,9 @@ impl Report {
         let mut excused = Vec::new();
         let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts));
         for (at, ((_, member), (presence, facts))) in members.enumerate() {
-            if *facts & fact::FAILED_CHECK != 0 && evidence.assess(at, member).1 {
-                (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK | fact::COMMON_CAUSE);
+            if *facts & fact::FAILED_CHECK != 0 && evidence.assess(at, member).is_excused {
+                *presence = Presence::Unknown.code();
+                *facts = (*facts & !fact::FAILED_CHECK) | fact::COMMON_CAUSE;
                 excused.push(at);
             }
         }

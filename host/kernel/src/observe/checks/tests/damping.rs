@@ -34,8 +34,7 @@ impl World {
 /// The percentage of rounds of a minute in which a member is in the pool, if each check of each super gets a wrong reply
 /// with a chance of one in `checks`. This applies only the rule, because 100,000 whole settlements would take minutes.
 fn percent_at_random(supers: usize, checks: u64) -> f64 {
-    let mut meta = crate::Meta { level: FeatureLevel::NEWEST, ..crate::Meta::default() };
-    meta.settings.interval_ms = 60_000;
+    let settings = Settings { interval_ms: 60_000, ..Settings::default() };
 
     let mut random = Random::new(1);
     let mut failures = RecentFailures::of(&ServiceData::default());
@@ -49,8 +48,8 @@ fn percent_at_random(supers: usize, checks: u64) -> f64 {
         } else {
             Finding::Passed { ip: None, failed }
         };
-        failures = failures.after(finding, round, &meta);
-        pooled_rounds += u32::from(wrong == 0 && failures.may_return(&meta.settings, round));
+        failures = failures.after(finding, round, FeatureLevel::NEWEST, &settings);
+        pooled_rounds += u32::from(wrong == 0 && failures.may_return(&settings, round));
     }
     100.0 * f64::from(pooled_rounds) / f64::from(MEASURED_ROUNDS)
 }
@@ -177,7 +176,7 @@ fn the_announced_round_is_that_of_the_return() {
     world.check_round("ppp");
     let round = announced(&world);
     world.rounds_to_return();
-    assert_eq!((round, announced(&world)), (Some(world.state.meta.settled), None));
+    assert_eq!((round, announced(&world)), (Some(world.state.rounds.settled), None));
 }
 
 #[test]

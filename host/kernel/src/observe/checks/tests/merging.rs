@@ -60,7 +60,8 @@ fn policies_get_the_median_value_and_each_supers_view() {
     let mut world = World::with_checks("enforce", "ABC");
     let names = ["check.result", "check.reason", "check.value", "check.us", "observer.2.check-result"];
     let names = names.into_iter().chain(["observer.1.check-value", "observer.2.presence", "observer.5.check-result"]);
-    world.state.policies.get_mut(&policy("flat")).unwrap().description.extra = names.map(String::from).collect();
+    world.state.policies.for_test().by_digest.get_mut(&policy("flat")).unwrap().description.extra =
+        names.map(String::from).collect();
 
     let inputs = DecisionInputs::gather(&world.state, merged_partials("enforce", &partials), Vec::new(), 0);
     let members = inputs.inputs(Slot::Reward).unwrap().members;

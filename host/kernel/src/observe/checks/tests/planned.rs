@@ -8,7 +8,7 @@ impl World {
         let nodes = members.chars().map(|member| node(&member.to_string())).collect();
         let request = WindowRequest { nodes, start_ms: None, end: WindowEnd::After(3_600_000) };
         self.operate("work", Operation::AddMaintenance(request)).reply.unwrap();
-        self.repeat_round(&"p".repeat(self.state.queue.len()), 3);
+        self.repeat_round(&"p".repeat(self.state.members.queue.len()), 3);
     }
 
     fn lift_window(&mut self, member: &str) {
@@ -57,6 +57,7 @@ fn is_blamed(level: FeatureLevel, in_window: &str, letters: &str) -> bool {
     world.open_window(in_window);
     let by_key: String = world
         .state
+        .members
         .queue
         .iter()
         .map(|key| letters.as_bytes()[usize::from(name(*key).as_bytes()[0] - b'A')] as char)

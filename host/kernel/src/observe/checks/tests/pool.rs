@@ -16,7 +16,7 @@ impl World {
 
     /// The number of passes after which all members are in the pool.
     pub(crate) fn rounds_to_return(&mut self) -> u64 {
-        let members = self.state.queue.len();
+        let members = self.state.members.queue.len();
         (1..100)
             .find(|_| self.check_round(&"p".repeat(members)).reply.is_ok() && self.pooled().len() == members)
             .unwrap()
@@ -62,7 +62,7 @@ fn no_unknown_keeps_a_member_for_long_and_a_steady_pool_writes_nothing() {
 fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
     for mode in ["observe", "enforce"] {
         let mut world = World::with_pool(mode, "ABC");
-        let since = world.state.meta.settled;
+        let since = world.state.rounds.settled;
         for (letters, cause) in [("vvv", OldCause::Unchecked), ("fff", OldCause::AllFailed)].repeat(3) {
             world.check_round(letters);
             assert_eq!(world.pool_state(), ("ABC".into(), Some(cause)));
@@ -170,7 +170,7 @@ fn services_that_never_passed_have_no_common_cause_and_hide_none() {
     world.measure_times();
     world.check_round("ppvvvv");
     let struck = [(); 3].map(|()| world.struck_by(NOT_FOUND, "--xxxx"));
-    assert_eq!(struck, ["", "", "CDEF"], "suspect: {}", world.state.meta.suspect);
+    assert_eq!(struck, ["", "", "CDEF"], "suspect: {}", world.state.rounds.suspect);
 
     let stale = measured(AGE, 31);
     let wrong = NOT_FOUND.into();
@@ -211,7 +211,7 @@ fn a_new_member_enters_in_suspect_rounds_and_the_dead_ones_go() {
     world.declare("D", service(9_000)).reply.unwrap();
     world.check_round("fff");
     world.check_round("fffp");
-    assert!(world.state.meta.suspect);
+    assert!(world.state.rounds.suspect);
     assert_eq!(world.pool_state(), ("D".into(), None));
 }
 
@@ -248,7 +248,7 @@ fn a_member_is_listed_at_an_address_that_passes() {
 #[test]
 fn a_report_names_the_addresses_of_failures_and_of_passes_elsewhere() {
     let world = World::with_pool("enforce", "ABCD");
-    let mut targets = Targets::of(&world.state, &world.state.queue);
+    let mut targets = Targets::of(&world.state, &world.state.members.queue);
     let mut results = CheckColumns::unchecked(4);
     let checks = [(PASSED, V4), (PASSED, V6), (NOT_FOUND, V4), (HostReason::Busy.into(), V6)];
     for (at, (verdict, ip)) in checks.into_iter().enumerate() {
@@ -353,6 +353,6 @@ fn a_member_that_gets_no_traffic_does_not_make_the_pool_old() {
     let mut world = World::with_pool("enforce", "ABC");
     world.settle_partial(PartialReport { open_since_ms: 77, ..checked(0, "-pp") });
     assert_eq!(world.pool_state(), ("ABC".into(), Some(OldCause::Unchecked)));
-    world.state.members.get_mut(&world.state.queue[0].clone()).unwrap().hot.standing = Standing::Suspended;
+    world.state.members.get_mut(&world.state.members.queue[0].clone()).unwrap().hot.standing = Standing::Suspended;
     assert_eq!(world.pool_state(), ("BC".into(), None));
 }

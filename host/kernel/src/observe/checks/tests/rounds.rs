@@ -10,12 +10,12 @@ fn approve(member: &str, endpoint: &str) -> Operation {
 
 /// The endpoint or the reason for each member of the queue, if all connect from `source`.
 fn targets(world: &World, source: IpAddr) -> Vec<String> {
-    let targets = Targets::of(&world.state, &world.state.queue);
+    let targets = Targets::of(&world.state, &world.state.members.queue);
     let text = |at| match targets.select(at, Some(source)) {
         Ok(target) => target.endpoint.to_string(),
         Err(verdict) => HostReason::from_code(verdict.reason).unwrap().name().into(),
     };
-    (0..world.state.queue.len()).map(text).collect()
+    (0..world.state.members.queue.len()).map(text).collect()
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn a_failing_service_leaves_the_pool_is_not_paid_and_is_banned_with_the_reason()
     let writes = (0..5).flat_map(|_| world.check_round("pfp").writes).collect::<Vec<_>>();
     let member = &world.state.members[&node("B")];
     assert_eq!((member.hot.standing, member.hot.earned), (Standing::Banned, earned));
-    assert!(!member.is_missing_despite_ban(&world.state.meta));
+    assert!(!member.is_missing_despite_ban(&world.state));
     let ban = writes.into_iter().find_map(|write| if let RowWrite::Ban(ban) = write { Some(ban) } else { None });
     assert_eq!(ban.unwrap().grounds.unwrap().checks.unwrap().texts, ["answered 404"]);
 }
@@ -44,7 +44,7 @@ fn void_checks_and_suspect_rounds_change_neither_pool_nor_strikes() {
         world.check_round(letters);
         assert_eq!(world.pooled(), "ABC", "{letters}");
     }
-    assert!(world.state.meta.suspect && world.state.members.values().all(|member| member.hot.strikes == 0));
+    assert!(world.state.rounds.suspect && world.state.members.values().all(|member| member.hot.strikes == 0));
 
     world.operate("", Operation::AcceptRound).reply.unwrap();
     world.check_round("fff");
@@ -84,7 +84,7 @@ fn results_do_not_outlast_a_time_without_checks() {
     let mut world = World::with_checks("observe", "AB");
     for mode in ["off", "observe"] {
         world.operate("", Operation::ChangeSettings(set_mode(mode))).reply.unwrap();
-        assert_eq!(world.state.check_plan(world.state.meta.settled.plus(2)).is_some(), mode != "off");
+        assert_eq!(world.state.check_plan(world.state.rounds.settled.plus(2)).is_some(), mode != "off");
         world.check_round("pp");
         assert_eq!(world.pooled(), "");
     }

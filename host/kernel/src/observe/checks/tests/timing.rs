@@ -6,8 +6,8 @@ const UNCERTAIN: Verdict = Verdict { outcome: CheckOutcome::Unknown, reason: 1, 
 fn walk(world: &World, secret: u8) -> CheckWalk {
     let state = &world.state;
     let open = world.next_round();
-    let targets = Targets::of(state, &state.queue);
-    CheckWalk::new(state.check_plan(open.round).unwrap(), &open, state.queue.clone(), targets, [secret; 16], 0)
+    let targets = Targets::of(state, &state.members.queue);
+    CheckWalk::new(state.check_plan(open.round).unwrap(), &open, state.members.queue.clone(), targets, [secret; 16], 0)
 }
 
 /// Ticks on time until a check is due. Returns the time and the member's position.

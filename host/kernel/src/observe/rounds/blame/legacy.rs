@@ -64,7 +64,7 @@ impl CheckReport {
     /// Whether the member at a position was checked only in another address family than that of its last place.
     fn misses_listed_family(&self, at: usize, data: &ServiceData, state: &State) -> bool {
         let is_recent = |(_, left): &(Ip, RoundId)| {
-            state.meta.settled.since(*left).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
+            state.rounds.settled.since(*left).saturating_mul(state.settings.active.interval_ms) < MAX_EXCUSE_MS
         };
         let former = data.former_place.filter(is_recent).map(|(ip, _)| ip);
         let Some(published) = data.place.map_or(former, |place| place.ip) else { return false };
@@ -99,7 +99,7 @@ impl Report {
 
             // The end of an outage also hits members that have recovered during it, unseen and without excuses left.
             let data = member.profile.service.as_ref();
-            let has_excuse = data.is_some_and(|data| data.patience_used < EXCUSED_ROUNDS || state.meta.suspect);
+            let has_excuse = data.is_some_and(|data| data.patience_used < EXCUSED_ROUNDS || state.rounds.suspect);
             let misses_family = data.is_some_and(|data| checks.misses_listed_family(at, data, state));
             if misses_family || has_excuse && !partials.iter().any(confirms) {
                 (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK);

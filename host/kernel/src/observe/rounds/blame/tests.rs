@@ -78,7 +78,7 @@ fn silence_is_excused_while_the_supers_may_be_its_cause() {
     assert_eq!(summary(&world), "no_answer doubtful cut_off");
 
     world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms })).reply.unwrap();
-    let report = merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "-ppp")]);
+    let report = merge(&world.state, &world.next_round(), &world.state.members.queue, &[checked(0, "-ppp")]);
     assert_eq!(report.excuse(0, false).unwrap().kind, ExcuseKind::Leaving);
 }
 
@@ -87,7 +87,7 @@ fn a_goodbye_between_the_merge_and_the_settlement_is_recorded_as_the_excuse() {
     for returns in [false, true] {
         let mut world = cluster("ABCD");
         let mut settle = world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
-        settle.report = merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "mppp")]);
+        settle.report = merge(&world.state, &world.next_round(), &world.state.members.queue, &[checked(0, "mppp")]);
         assert_eq!(settle.report.excuse(0, false), None);
 
         world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms })).reply.unwrap();
@@ -118,7 +118,7 @@ fn a_node_that_died_in_an_outage_has_a_grace_period_and_then_leaves_without_a_st
     let restarted = |world: &mut World| world.settle_partial(PartialReport { open_since_ms: 77, ..checked(0, "-ppp") });
     restarted(&mut world);
     let until = facts(&world, "A").excuse.unwrap().until.unwrap();
-    while world.state.meta.settled < until {
+    while world.state.rounds.settled < until {
         restarted(&mut world);
         assert_eq!(summary(&world), "not_seen doubtful reconnecting");
     }
@@ -137,7 +137,7 @@ fn a_lone_broken_service_is_banned_two_rounds_later_than_a_silent_node() {
     for members in ["AB", "ABC", "ABCDEFGHIJ"] {
         let mut world = cluster(members);
         world.struck([NOT_FOUND.into()]);
-        assert_eq!(facts(&world, "A").excuse.unwrap().until, Some(world.state.meta.settled.next()));
+        assert_eq!(facts(&world, "A").excuse.unwrap().until, Some(world.state.rounds.settled.next()));
         let is_banned = |world: &World| world.state.members[&node("A")].hot.standing == Standing::Banned;
         // The ban policy of these tests bans at the fourth strike.
         assert_eq!((2..9).find(|_| (world.struck([NOT_FOUND.into()]), is_banned(&world)).1), Some(4 + 2));
@@ -222,9 +222,9 @@ fn a_mirror_that_does_not_catch_up_is_struck_after_the_announced_round() {
     world.struck_by_ages([31, 31, 31, 31]);
     world.struck_by_ages([32, 0, 0, 0]);
     let until = facts(&world, "A").excuse.unwrap().until.unwrap();
-    assert_eq!(until, world.state.meta.settled.plus(30));
+    assert_eq!(until, world.state.rounds.settled.plus(30));
     while world.struck_by_ages([33, 0, 0, 0]).is_empty() {
-        assert!(world.state.meta.settled <= until.plus(PATIENCE_ROUNDS.into()));
+        assert!(world.state.rounds.settled <= until.plus(PATIENCE_ROUNDS.into()));
     }
 }
 
@@ -268,7 +268,7 @@ fn a_super_at_which_most_checks_fail_strikes_nobody_unless_another_agrees() {
         let mut world = cluster("ABCDEFGH");
         world.check_by(&["pppppppp"; 2]);
         (0..=PATIENCE_ROUNDS).for_each(|_| drop(world.check_by(&["ffffffff", second])));
-        assert_eq!((summary(&world).as_str(), world.state.meta.suspect), (expected, false));
+        assert_eq!((summary(&world).as_str(), world.state.rounds.suspect), (expected, false));
     }
 }
 
@@ -288,7 +288,7 @@ fn a_common_cause_ends_when_an_operator_accepts_or_after_a_week() {
 fn turning_checks_off_forgets_all_failures() {
     let mut world = cluster("ABC");
     world.check_round("fpp");
-    world.state.forget_checks(&mut crate::Effects::default());
+    world.state.forget_checks();
     let data = world.state.members[&node("A")].profile.service.as_deref().unwrap();
     assert_eq!((data.failure, data.damping, data.withdrawn, data.patience_used), (None, None, None, 0));
 }
@@ -303,7 +303,7 @@ fn the_network_counts_the_members_that_have_served_lately() {
 
     let mut counts = Vec::new();
     for _ in 0..24 {
-        let writes = world.check_round(&"pppf"[..world.state.queue.len()]).writes.into_iter();
+        let writes = world.check_round(&"pppf"[..world.state.members.queue.len()]).writes.into_iter();
         let mut records =
             writes.filter_map(|write| if let crate::RowWrite::Round(it) = write { Some(it) } else { None });
         let record = records.next().unwrap();
@@ -345,7 +345,7 @@ fn a_doubted_link_excuses_only_its_follower_and_leaves_it_time_to_reconnect() {
     assert_eq!(doubt_link(&mut world, "-mpp"), "not_seen doubtful cut_off");
     assert_eq!(world.state.members[&node("B")].hot.strikes, 1);
 
-    for _ in 0..world.state.meta.settings.grace_rounds {
+    for _ in 0..world.state.settings.active.grace_rounds {
         world.check_round("-ppp");
         assert_eq!(summary(&world), "not_seen doubtful cut_off");
     }

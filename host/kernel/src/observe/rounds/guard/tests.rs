@@ -14,7 +14,7 @@ fn evaluate_round(state: &State, letters: &[String], lags_ms: &[u64]) -> GuardRe
         .enumerate()
         .map(|(seat, (letters, lag_ms))| PartialReport { lag_ms: *lag_ms, ..partial_from(seat as u8, letters) })
         .collect();
-    merge_at_each_level(state, &OPEN, &state.queue, &partials).guard_result
+    merge_at_each_level(state, &OPEN, &state.members.queue, &partials).guard_result
 }
 
 fn single_report(up: usize, down: usize) -> Vec<String> {
@@ -59,7 +59,7 @@ fn the_last_working_member_is_judged_unless_another_fell_silent_just_before() {
         [(99, Good, true), (97, Suspended, false), (91, Good, false), (109, Good, false)]
     {
         let mut state = state(1, 2);
-        state.meta.trusted = RoundId(100);
+        state.rounds.for_test().trusted = RoundId(100);
         let other = &mut state.members.get_mut(&node(1)).unwrap().hot;
         other.trusted_up = false;
         other.last_up = RoundId(last_up);
@@ -74,7 +74,7 @@ fn lag_and_a_new_leader_excuse_the_only_member() {
     let mut state = state(1, 1);
     assert_eq!(evaluate_round(&state, &single_report(0, 1), &[1_001]).causes, cause::LAG);
 
-    state.meta.settled_term = Term(3);
+    state.rounds.for_test().settled_term = Term(3);
     assert_eq!(evaluate_round(&state, &single_report(0, 1), &[0]).causes, cause::LEADER);
 }
 
@@ -86,7 +86,7 @@ fn unconfirmed_silence_is_suspect_until_the_loss_is_accepted() {
         ..partial_from(seat, letters)
     };
     let causes = |state: &State, partials: &[PartialReport]| {
-        merge_at_each_level(state, &OPEN, &state.queue, partials).guard_result.causes
+        merge_at_each_level(state, &OPEN, &state.members.queue, partials).guard_result.causes
     };
 
     let first = silent(0, "mmssssssss", &[0, 1]);
@@ -111,7 +111,7 @@ fn only_those_up_in_the_last_trusted_round_can_be_missing() {
     assert_eq!((result_of(&state).missing, result_of(&state).trusted_up, result_of(&state).causes), (4, 10, 0));
     state.members.get_mut(&node(10)).unwrap().hot.trusted_up = true;
     assert_eq!(result_of(&state).causes, cause::MISSING);
-    state.meta.trusted = RoundId(0);
+    state.rounds.for_test().trusted = RoundId(0);
     assert_eq!(result_of(&state).causes, 0, "no round is trusted yet");
 }
 
@@ -144,10 +144,10 @@ fn lag_counts_if_at_least_half_of_the_received_reports_have_it() {
 fn a_new_term_since_the_previous_settlement_is_suspect() {
     let mut state = state(1, 1);
     assert_eq!(evaluate_round(&state, &single_report(1, 0), &[0]).causes, 0);
-    state.meta.settled_term = Term(3);
+    state.rounds.for_test().settled_term = Term(3);
     let later = evaluate_round(&state, &single_report(1, 0), &[0]);
     assert_eq!((later.causes, later.term_before), (cause::LEADER, Term(3)));
-    state.meta.settled_term = Term(0);
+    state.rounds.for_test().settled_term = Term(0);
     assert_eq!(evaluate_round(&state, &single_report(1, 0), &[0]).causes, 0, "the first round of a cluster");
 }
 
@@ -191,7 +191,7 @@ proptest! {
         let partials: Vec<PartialReport> = letters.iter().zip(&lags).enumerate()
             .map(|(seat, (letters, lag_ms))| PartialReport { lag_ms: *lag_ms, ..partial_from(seat as u8, letters) })
             .collect();
-        let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
+        let report = merge_at_each_level(&state, &OPEN, &state.members.queue, &partials);
         let unevaluated = Report { guard_result: GuardResult::default(), ..report.clone() };
         prop_assert_eq!(evaluate(&unevaluated, &state), report.guard_result, "an existing result is ignored");
 

@@ -34,7 +34,7 @@ fn a_leader_opens_a_round_every_interval_and_settles_it_when_all_reports_are_in(
     assert_eq!(steps(&mut leader, 900, &state), "settle 10 with 2");
     assert_eq!(steps(&mut leader, 901, &state), "", "once");
 
-    state.meta.settled = RoundId(10);
+    state.rounds.for_test().settled = RoundId(10);
     assert_eq!(steps(&mut leader, 100 + I + 7, &state), "open 11 on 10 +7");
     assert_eq!(leader.next_due_us(RoundId(10)), Some(100 + I + 7 + I), "a round is never shorter than its walk");
 }
@@ -43,10 +43,10 @@ fn a_leader_opens_a_round_every_interval_and_settles_it_when_all_reports_are_in(
 fn the_level_rises_only_when_the_last_super_reports_the_new_one() {
     let (old, new) = (FeatureLevel::ONE, FeatureLevel::NEWEST);
     let mut state = state(3, 2);
-    state.meta.level = old;
+    state.settings.for_test().level = old;
     let supported = |levels: &[FeatureLevel]| {
         let reports = (0..).zip(levels).map(|(seat, &level)| PartialReport { level, ..partial_from(seat, "ss") });
-        let queue = Arc::clone(&state.queue);
+        let queue = Arc::clone(&state.members.queue);
         MergeInput { open: OPEN, queue, partials: reports.collect(), signed: Vec::new() }.supported_level(&state)
     };
 
@@ -80,7 +80,7 @@ fn a_third_round_waits_for_the_settlement_and_the_wait_is_lag() {
 
     report(&mut leader, 0, 11, 9, &state).unwrap();
     assert_eq!(steps(&mut leader, 2 * I + 5, &state), "", "11 is not settled before 10, and 12 does not open");
-    state.meta.settled = RoundId(10);
+    state.rounds.for_test().settled = RoundId(10);
     assert_eq!(steps(&mut leader, 2 * I + 50, &state), "settle 11 with 1, open 12 on 10 +50");
 }
 
@@ -105,14 +105,14 @@ fn a_settlement_of_the_previous_leader_replaces_the_open_round() {
     steps(&mut leader, 0, &state);
     steps(&mut leader, I, &state);
 
-    state.meta.settled = RoundId(10);
+    state.rounds.for_test().settled = RoundId(10);
     assert_eq!(leader.rounds().count(), 2);
     assert_eq!(steps(&mut leader, I + 1, &state), "");
     assert_eq!(leader.rounds().map(|(open, _)| open.round).collect::<Vec<_>>(), [RoundId(11)]);
     assert!(matches!(report(&mut leader, 0, 10, 9, &state), Err(PartialError::NotOpen { .. })));
 
     // Both of its open rounds are settled by others: it continues after them.
-    state.meta.settled = RoundId(11);
+    state.rounds.for_test().settled = RoundId(11);
     assert_eq!(steps(&mut leader, 2 * I, &state), "open 12 on 11 +0");
 }
 
@@ -121,7 +121,7 @@ fn a_leader_of_an_earlier_term_does_nothing_and_a_new_one_opens_the_same_round_a
     let mut state = state(1, 2);
     let mut old = LeaderRounds::new(Term(1), 0);
     steps(&mut old, 0, &state);
-    state.meta.term = Term(2);
+    state.group.for_test().term = Term(2);
     assert_eq!(steps(&mut old, 5 * I, &state), "");
 
     let mut new = LeaderRounds::new(Term(2), 5 * I);
@@ -150,21 +150,22 @@ fn a_report_for_another_queue_is_refused() {
 fn a_shorter_interval_ends_the_open_round_sooner() {
     const HOUR: u64 = 3_600_000_000;
     let mut state = state(2, 2);
-    let short = state.meta.settings.clone();
-    state.meta.settings.interval_ms = 3_600_000;
+    let short = state.settings.active.clone();
+    state.settings.for_test().active.interval_ms = 3_600_000;
     let mut leader = LeaderRounds::new(Term(1), 0);
     assert_eq!(steps(&mut leader, 0, &state), "open 10 on 9 +0");
     assert_eq!(leader.next_due_us(RoundId(9)), Some(HOUR));
 
     // The shorter interval is scheduled: the next round does not open with the old durations.
-    state.meta.settings_next = Some((RoundId(11), short.clone()));
+    state.settings.for_test().next = Some((RoundId(11), short.clone()));
     assert_eq!(steps(&mut leader, 50, &state), "");
     assert_eq!(leader.next_due_us(RoundId(9)), Some(50 + I + 2 * T), "one of the supers may be silent");
     report(&mut leader, 1, 10, 9, &state).unwrap();
     assert_eq!(steps(&mut leader, 50 + I + 2 * T, &state), "settle 10 with 1");
 
     // The shorter interval is active: the next round is due at once, without lag.
-    (state.meta.settings, state.meta.settings_next, state.meta.settled) = (short, None, RoundId(10));
+    (state.settings.for_test().active, state.settings.for_test().next, state.rounds.for_test().settled) =
+        (short, None, RoundId(10));
     assert_eq!(steps(&mut leader, 60 + I + 2 * T, &state), "open 11 on 10 +0");
     assert_eq!(leader.next_due_us(RoundId(10)), Some(60 + I + 2 * T + I));
 }
@@ -172,12 +173,12 @@ fn a_shorter_interval_ends_the_open_round_sooner() {
 #[test]
 fn a_shorter_interval_does_not_wait_for_the_end_of_a_round_that_was_settled_early() {
     let mut state = state(2, 2);
-    let short = state.meta.settings.clone();
-    state.meta.settings.interval_ms = 3_600_000;
+    let short = state.settings.active.clone();
+    state.settings.for_test().active.interval_ms = 3_600_000;
     let mut leader = LeaderRounds::new(Term(1), 0);
     assert_eq!(steps(&mut leader, 0, &state), "open 10 on 9 +0");
 
-    (state.meta.settled, state.meta.settings_next) = (RoundId(10), Some((RoundId(12), short)));
+    (state.rounds.for_test().settled, state.settings.for_test().next) = (RoundId(10), Some((RoundId(12), short)));
     assert_eq!(steps(&mut leader, 50, &state), "");
     assert_eq!(leader.next_due_us(RoundId(10)), Some(I));
     assert_eq!(steps(&mut leader, I, &state), "open 11 on 10 +0");

@@ -12,7 +12,7 @@ pub(crate) fn merge(state: &State, open: &OpenRound, queue: &[NodeId], mut parti
     let mut report = super::merge(state, open, queue, &partials);
 
     let result = &mut report.guard_result;
-    let settings = &state.meta.settings;
+    let settings = &state.settings.active;
     let share = BasisPoints(u32::try_from(settings.suspect_share_bp).unwrap_or(u32::MAX));
     let missing = u64::from(result.missing);
     if missing < settings.suspect_min || !share.reached_by(missing, result.trusted_up.into()) {

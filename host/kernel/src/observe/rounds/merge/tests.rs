@@ -17,7 +17,7 @@ use crate::{RoundId, Seat, Settings, Signature, Standing};
 fn merged(state: &State, letters: &[&str]) -> Report {
     let partials: Vec<PartialReport> =
         letters.iter().enumerate().map(|(seat, letters)| partial_from(seat as u8, letters)).collect();
-    merge_at_each_level(state, &OPEN, &state.queue, &partials)
+    merge_at_each_level(state, &OPEN, &state.members.queue, &partials)
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn answers_in_turn_at_other_supers_do_not_hide_one_out_of_turn() {
         let mut partials = [0, 1, 2].map(|seat| partial_from(seat, "ss"));
         partials[witness].facts.push(Indexed { index: 1, value: fact::OUT_OF_TURN });
 
-        let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
+        let report = merge_at_each_level(&state, &OPEN, &state.members.queue, &partials);
         assert_eq!(report.facts, [0, fact::OUT_OF_TURN], "seen by super {witness}");
     }
 }
@@ -64,10 +64,10 @@ fn a_goodbye_excuses_the_rounds_that_were_open_when_the_member_came_back() {
 
 #[test]
 fn a_missing_report_counts_as_no_observation() {
-    let report = merge_at_each_level(&state(2, 2), &OPEN, &state(2, 2).queue, &[partial_from(0, "s-")]);
+    let report = merge_at_each_level(&state(2, 2), &OPEN, &state(2, 2).members.queue, &[partial_from(0, "s-")]);
     assert_eq!(presence_letters(&report), "u?", "the member may be reconnecting from the failed super");
     assert_eq!((report.seats[1].reported, report.seats[1].grace_until), (false, RoundId(13)));
-    let none = merge_at_each_level(&state(1, 2), &OPEN, &state(1, 2).queue, &[]);
+    let none = merge_at_each_level(&state(1, 2), &OPEN, &state(1, 2).members.queue, &[]);
     assert_eq!((presence_letters(&none).as_str(), none.facts[0]), ("??", 0));
 }
 
@@ -75,20 +75,20 @@ fn a_missing_report_counts_as_no_observation() {
 fn a_super_that_was_not_open_all_round_reports_no_absence() {
     let state = state(1, 2);
     let closed = PartialReport { open_all_round: false, ..partial_from(0, "m-") };
-    assert_eq!(presence_letters(&merge_at_each_level(&state, &OPEN, &state.queue, &[closed])), "d?");
+    assert_eq!(presence_letters(&merge_at_each_level(&state, &OPEN, &state.members.queue, &[closed])), "d?");
 }
 
 #[test]
 fn absence_does_not_count_for_members_that_a_super_in_grace_pinged_last() {
     let mut state = state(2, 4);
-    state.meta.seats[1].grace_until = RoundId(10);
+    state.group.for_test().seats[1].grace_until = RoundId(10);
     for (i, last_pinged_by) in [(0, 0b01), (1, 0b10), (2, 0b11), (3, 0)] {
         state.members.get_mut(&node(i)).unwrap().hot.last_pinged_by = last_pinged_by;
     }
     assert_eq!(presence_letters(&merged(&state, &["----", "----"])), "d???");
     assert_eq!(presence_letters(&merged(&state, &["mmmm", "----"])), "dddd", "a miss counts in any grace");
 
-    state.meta.seats[1].grace_until = RoundId(9);
+    state.group.for_test().seats[1].grace_until = RoundId(9);
     assert_eq!(
         presence_letters(&merged(&state, &["----", "----"])),
         "ddd?",
@@ -99,7 +99,7 @@ fn absence_does_not_count_for_members_that_a_super_in_grace_pinged_last() {
 #[test]
 fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
     let mut state = state(3, 6);
-    state.meta.seats[2].grace_until = RoundId(10);
+    state.group.for_test().seats[2].grace_until = RoundId(10);
     // Three grace periods, but at least ten rounds: load alone can extend a grace period for that long.
     assert_eq!((reconnect_rounds(3), reconnect_rounds(4)), (10, 12));
 
@@ -112,7 +112,7 @@ fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
     }
     assert_eq!(presence_letters(&merged(&state, &["------", "------", "------"])), "d??ddd");
 
-    state.meta.seats[2].grace_until = RoundId(9);
+    state.group.for_test().seats[2].grace_until = RoundId(9);
     assert_eq!(
         presence_letters(&merged(&state, &["------", "------", "------"])),
         "dddddd",
@@ -126,10 +126,10 @@ fn an_absence_counts_if_its_super_has_been_open_for_long_enough() {
     let hot = &mut state.members.get_mut(&node(0)).unwrap().hot;
     hot.last_pinged_by = 0b01;
     hot.absence = Absence::Counted;
-    state.meta.seats[0].grace_until = RoundId(10);
+    state.group.for_test().seats[0].grace_until = RoundId(10);
     assert_eq!(presence_letters(&merged(&state, &["-", "-"])), "d");
 
-    state.meta.seats[1].grace_until = RoundId(10);
+    state.group.for_test().seats[1].grace_until = RoundId(10);
     assert_eq!(presence_letters(&merged(&state, &["-", "-"])), "?", "both have just opened");
     assert_eq!(presence_letters(&merged(&state, &["-", "m"])), "d");
 }
@@ -138,8 +138,8 @@ fn an_absence_counts_if_its_super_has_been_open_for_long_enough() {
 fn a_removed_super_gets_a_grace_period_and_its_reports_are_rejected() {
     let mut state = state(2, 2);
     state.members.get_mut(&node(1)).unwrap().hot.last_pinged_by = 0b01;
-    let removed = state.meta.seats.pop().unwrap();
-    state.meta.removed_seats.push(removed);
+    let removed = state.group.for_test().seats.pop().unwrap();
+    state.group.for_test().removed_seats.push(removed);
 
     let report = merged(&state, &["--"]);
     assert_eq!(presence_letters(&report), "?d");
@@ -151,11 +151,11 @@ fn a_removed_super_gets_a_grace_period_and_its_reports_are_rejected() {
 #[test]
 fn a_seat_that_is_newer_than_the_base_does_not_report_and_is_not_awaited() {
     let mut state = state(2, 1);
-    state.meta.seats[1].first_base = RoundId(10);
+    state.group.for_test().seats[1].first_base = RoundId(10);
     assert_eq!(check(&sign(&partial_from(1, "s")), &state), Err(PartialError::TooNew { from: RoundId(10) }));
     let report = merged(&state, &["s"]);
     assert_eq!(report.seats.len(), 1, "its missing report begins no grace period");
-    state.meta.seats[1].first_base = RoundId(9);
+    state.group.for_test().seats[1].first_base = RoundId(9);
     assert!(check(&sign(&partial_from(1, "s")), &state).is_ok());
 }
 
@@ -218,14 +218,14 @@ fn data_and_address_are_those_of_the_lowest_seat_that_saw_the_member() {
     }
     partials.reverse();
 
-    let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
+    let report = merge_at_each_level(&state, &OPEN, &state.members.queue, &partials);
     assert_eq!((report.data[0], report.addresses[0].value.as_str()), (2, "b"));
 }
 
 #[test]
 fn readings_are_those_of_the_pong_that_gave_the_data() {
     let mut state = state(3, 2);
-    state.meta.settings.set("readings.names", "temp,pm25").unwrap();
+    state.settings.for_test().active.set("readings.names", "temp,pm25").unwrap();
     let mut partials = [partial_from(0, "m-"), partial_from(1, "s-"), partial_from(2, "ss")];
     let sent = [[("temp", 1), ("pm25", 1)], [("temp", 2), ("wind", 2)], [("temp", 3), ("pm25", 3)]];
     for (partial, sent) in partials.iter_mut().zip(sent) {
@@ -236,15 +236,15 @@ fn readings_are_those_of_the_pong_that_gave_the_data() {
         }
     }
 
-    let readings = merge(&state, &OPEN, &state.queue, &partials).readings;
+    let readings = merge(&state, &OPEN, &state.members.queue, &partials).readings;
     assert_eq!(
         ["temp", "pm25"].map(|name| readings.column(name).unwrap()),
         [[2, 3], [crate::model::members::readings::MISSING, 3]]
     );
     assert_eq!(readings.column("wind"), None);
 
-    state.meta.level = FeatureLevel(14);
-    assert!(merge(&state, &OPEN, &state.queue, &partials).readings.is_empty());
+    state.settings.for_test().level = FeatureLevel(14);
+    assert!(merge(&state, &OPEN, &state.members.queue, &partials).readings.is_empty());
 
     partials[0].readings.0[0].values.push(0);
     assert_eq!(check_lengths(&partials[0], 2), Err(PartialError::Length { what: "readings" }));
@@ -419,7 +419,7 @@ proptest! {
             }
         }
         requeue(&mut state);
-        for (row, grace) in state.meta.seats.iter_mut().zip(&grace) {
+        for (row, grace) in state.group.for_test().seats.iter_mut().zip(&grace) {
             row.grace_until = RoundId(if *grace { 10 } else { 9 });
             row.reported = false;
         }
@@ -432,12 +432,12 @@ proptest! {
             })
             .collect();
         let report = merge_at_each_level(&state, &OPEN, &walked, &partials);
-        prop_assert!(report.is_well_formed(state.queue.len()));
+        prop_assert!(report.is_well_formed(state.members.queue.len()));
 
         let mut missing = 0;
         let mut pinged_twice = 0;
         let mut disputed = 0;
-        for (at, node) in state.queue.iter().enumerate() {
+        for (at, node) in state.members.queue.iter().enumerate() {
             let hot = &state.members[node].hot;
             let base = walked.iter().position(|walked| walked == node);
             let seats_with = |letter: char| -> BTreeSet<u8> {
@@ -482,6 +482,6 @@ proptest! {
 
         let result = report.guard_result;
         prop_assert_eq!((result.missing, result.pinged_twice, result.disputed), (missing, pinged_twice, disputed));
-        prop_assert_eq!((result.trusted_up as usize, result.partials as usize), (state.queue.len(), partials.len()));
+        prop_assert_eq!((result.trusted_up as usize, result.partials as usize), (state.members.queue.len(), partials.len()));
     }
 }

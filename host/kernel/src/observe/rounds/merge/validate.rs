@@ -72,7 +72,7 @@ impl core::error::Error for PartialError {}
 
 /// Checks who signed a partial report, and that it belongs to this cluster.
 pub fn check(signed: &SignedPartialReport, state: &State) -> Result<PartialReport, PartialError> {
-    check_signer(signed, &state.meta.seats, &state.meta.cluster)
+    check_signer(signed, &state.group.seats, &state.group.cluster)
 }
 
 /// Like [`check`], for the seats of an earlier state.

@@ -38,7 +38,7 @@ impl<C: RoundChecks> Observer<C> {
     pub fn excuse_until_retry(&mut self, machine: &impl Machine, node: NodeId, refusal: &HelloRejection) {
         // A refusal that is the member's own fault excuses nothing.
         let excused_us = refusal.excused_ms(self.timing.interval_us / 1_000).saturating_mul(1_000);
-        if excused_us > 0 && machine.read(|state| state.queue.binary_search(&node).is_ok()) {
+        if excused_us > 0 && machine.read(|state| state.members.queue.binary_search(&node).is_ok()) {
             self.excused.insert(node, machine.now_us().saturating_add(excused_us));
             self.open_walks().for_each(|walk| walk.excuse_member(&node));
         }

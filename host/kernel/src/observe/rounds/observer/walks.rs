@@ -115,8 +115,8 @@ impl<C: RoundChecks> Observer<C> {
 
         let (cluster, timing, contacts, holdings_digest) = machine.read(|state| {
             let contacts = contacts(state, &queue, row.seat, |node| machine.source(node));
-            let timing = Timing::of(&state.meta.settings);
-            (state.meta.cluster.to_string(), timing, contacts, holdings_digest_after(state, &open))
+            let timing = Timing::of(&state.settings.active);
+            (state.group.cluster.to_string(), timing, contacts, holdings_digest_after(state, &open))
         });
         let reading_names = machine.read(|state| state.reading_names().clone());
         let checks = start_checks(machine, &open, &queue, secret);

@@ -5,7 +5,7 @@ const I: u64 = 1_000_000;
 
 fn openable(opening: &RoundOpener, now_us: u64, settled: u64) -> Result<(u64, u64, u64), WaitReason> {
     let mut state = state(1, 1);
-    state.meta.settled = RoundId(settled);
+    state.rounds.for_test().settled = RoundId(settled);
     opening.openable_round(now_us, &state).map(|(open, waited_us)| (open.round.0, open.base.0, waited_us))
 }
 
@@ -48,12 +48,13 @@ fn a_leader_needs_the_active_policies_and_those_of_the_next_two_rounds() {
     use crate::model::policies::ScheduledActivation;
     let mut state = state(1, 1);
     let digest = |i| Digest([i; 32]);
-    state.slot_mut(Slot::Ban).row.active = Some(digest(2));
-    state.slot_mut(Slot::Reward).row.active = Some(digest(1));
+    state.policies.for_test().unmarked_slot(Slot::Ban).row.active = Some(digest(2));
+    state.policies.for_test().unmarked_slot(Slot::Reward).row.active = Some(digest(1));
 
     for (round, policies) in [(11, vec![1, 2, 3]), (12, vec![1, 2])] {
         let round = RoundId(round);
-        state.slot_mut(Slot::Ban).row.scheduled = Some(ScheduledActivation::activation(round, digest(3)));
+        state.policies.for_test().unmarked_slot(Slot::Ban).row.scheduled =
+            Some(ScheduledActivation::activation(round, digest(3)));
         assert_eq!(needed_policies(&state), policies.into_iter().map(digest).collect::<Vec<_>>(), "{round}");
     }
 }
@@ -180,8 +181,8 @@ fn queues_of_the_last_settlements_are_kept() {
     let mut queues = Queues::default();
     let mut latest = state(1, 1);
     for round in 9..=15 {
-        latest.meta.settled = RoundId(round);
-        latest.queue = [node(round as u8)].into();
+        latest.rounds.for_test().settled = RoundId(round);
+        latest.members.for_test().queue = [node(round as u8)].into();
         queues.store(&latest);
         queues.store(&latest);
     }
@@ -190,7 +191,7 @@ fn queues_of_the_last_settlements_are_kept() {
     assert_eq!((queues.get(RoundId(11)), queues.get(RoundId(16))), (None, None));
 
     // An older state, for example from a snapshot, is ignored.
-    latest.meta.settled = RoundId(9);
+    latest.rounds.for_test().settled = RoundId(9);
     queues.store(&latest);
     assert_eq!(queues.get(RoundId(9)), None);
 }

@@ -146,7 +146,7 @@ fn below_level_10_the_only_follower_leaves_the_queue_once_an_operator_confirms_t
     // A super that loses all its followers cannot rule out an outage of its own. From level 6 on, that spares the strike.
     for (level, standing) in [(FeatureLevel::FIVE, Standing::Banned), (FeatureLevel(9), Standing::Good)] {
         let mut sim = Sim::new(1, 1, 1, 3);
-        sim.state.meta.level = level;
+        sim.state.settings.for_test().level = level;
         sim.run(6 * I);
         sim.set_behaviour(0, Behaviour::Dead);
         sim.run(20 * I);
@@ -158,6 +158,6 @@ fn below_level_10_the_only_follower_leaves_the_queue_once_an_operator_confirms_t
         sim.apply(testing::operate(Operation::AcceptRound, "sold", 0));
         sim.run(32 * I);
         let hot = &sim.state.members[&node(0)].hot;
-        assert_eq!((hot.standing, hot.queue_state.is_out(), sim.state.meta.suspect), (standing, true, false));
+        assert_eq!((hot.standing, hot.queue_state.is_out(), sim.state.rounds.suspect), (standing, true, false));
     }
 }

@@ -5,7 +5,7 @@ use super::*;
 impl Sim {
     /// Opens the next round in a new term, after a delay of the super.
     fn open_in_term(&mut self, term: u64, waited_us: u64) {
-        let base = self.state.meta.settled;
+        let base = self.state.rounds.settled;
         let open = OpenRound { round: RoundId(base.0 + 1), term: Term(term), base };
         self.observe(0, |observer, machine| observer.receive_open(machine, row(0).holder.node, open, waited_us));
     }

@@ -59,12 +59,12 @@ impl Sim {
 
         self.set("checks.mode", "enforce");
         self.run(self.now_us + 20 * I);
-        assert!(self.state.check_plan(self.state.meta.settled.next()).is_some());
+        assert!(self.state.check_plan(self.state.rounds.settled.next()).is_some());
     }
 
     fn run_until_settled(&mut self) {
-        let settled = self.state.meta.settled;
-        while self.state.meta.settled == settled {
+        let settled = self.state.rounds.settled;
+        while self.state.rounds.settled == settled {
             self.run(self.now_us + I / 100);
         }
     }
@@ -91,10 +91,10 @@ fn every_round_pays_every_member_from_a_second_to_an_hour_and_back() {
             sim.set_interval(HOUR);
             sim.run(sim.now_us + long_us);
 
-            let settled = sim.state.meta.settled;
+            let settled = sim.state.rounds.settled;
             sim.set_interval(I);
             sim.run(sim.now_us + 10 * I);
-            assert!(sim.state.meta.settled.since(settled) >= 6, "the long round ends within seconds");
+            assert!(sim.state.rounds.settled.since(settled) >= 6, "the long round ends within seconds");
         }
 
         for record in &sim.rounds[before..] {
@@ -112,7 +112,7 @@ fn a_follower_that_waits_as_in_long_rounds_gets_no_strike() {
 
         for interval_us in intervals {
             sim.set_interval(*interval_us);
-            while sim.state.meta.settings.interval_ms * 1_000 != *interval_us {
+            while sim.state.settings.active.interval_ms * 1_000 != *interval_us {
                 sim.run(sim.now_us + I);
             }
         }
@@ -154,7 +154,8 @@ fn the_excuse_does_not_grow_when_the_rounds_become_long_again() {
 
 #[test]
 fn welcomes_announce_a_shorter_interval_after_the_first_short_round_and_a_longer_one_at_once() {
-    let intervals_ms = |sim: &Sim| (sim.state.meta.settings.interval_ms, sim.state.welcome(1_000, 0, None).interval_ms);
+    let intervals_ms =
+        |sim: &Sim| (sim.state.settings.active.interval_ms, sim.state.welcome(1_000, 0, None).interval_ms);
     let mut sim = Sim::with_long_rounds(20 * MINUTE);
 
     // A follower of release 0.13.0 would close its streams, because its last ping was minutes ago.
@@ -175,10 +176,10 @@ fn welcomes_announce_a_shorter_interval_after_the_first_short_round_and_a_longer
 #[test]
 fn before_its_feature_level_a_change_of_length_excuses_nothing() {
     let mut sim = Sim::with_long_rounds(10 * I);
-    sim.state.meta.level = FeatureLevel(12);
+    sim.state.settings.for_test().level = FeatureLevel(12);
     sim.set_behaviour(0, Behaviour::Dead);
     sim.set_interval(I);
     sim.run(sim.now_us + 7 * I);
 
-    assert_eq!((sim.standing(0), sim.state.meta.shortening), (Standing::Banned, None));
+    assert_eq!((sim.standing(0), sim.state.settings.shortening), (Standing::Banned, None));
 }

@@ -26,7 +26,7 @@ fn a_lost_route_excuses_it_until_it_had_time_to_connect() {
     sim.cut = Some(Cut { from_us: sim.now_us, until_us: sim.now_us + 30 * I });
 
     assert_eq!(standing_after(&mut sim, 32), Standing::Good);
-    assert!(sim.state.meta.suspect);
+    assert!(sim.state.rounds.suspect);
     assert_eq!(standing_after(&mut sim, 9), Standing::Banned);
 }
 

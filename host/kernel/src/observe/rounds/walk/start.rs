@@ -136,5 +136,5 @@ pub fn contacts(state: &State, queue: &[NodeId], seat: Seat, source: impl Fn(&No
 /// The digest of points, standings and wallets after the settlement of a round's base. `None` if a later settlement is
 /// applied, or if the cluster's feature level is below 1.
 pub fn holdings_digest_after(state: &State, open: &OpenRound) -> Option<Digest> {
-    if state.meta.settled == open.base { state.meta.holdings_digest } else { None }
+    if state.rounds.settled == open.base { state.ledger.holdings_digest } else { None }
 }

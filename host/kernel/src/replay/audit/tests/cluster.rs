@@ -76,7 +76,7 @@ impl Cluster {
     /// Returns whether the command was accepted.
     pub(super) fn apply(&mut self, command: Command) -> bool {
         // Raft's own entries leave gaps between the indexes of commands.
-        let outcome = self.state.apply(LogIndex(self.state.meta.applied.0 + 2), &command);
+        let outcome = self.state.apply(LogIndex(self.state.group.applied.0 + 2), &command);
         self.log.push((command, self.state.clone()));
         outcome.reply.is_ok()
     }
@@ -99,26 +99,29 @@ impl Cluster {
     }
 
     pub(super) fn start_term(&mut self) {
-        self.accept(testing::start_term(self.state.meta.term.0 + 1, row(0).holder.node, 0));
+        self.accept(testing::start_term(self.state.group.term.0 + 1, row(0).holder.node, 0));
     }
 
     pub(super) fn set_supers(&mut self, count: u8) {
         let supers = (0..count).map(|seat| row(seat).holder).collect();
-        self.accept(testing::update_supers(self.state.meta.applied.0, supers, 0));
+        self.accept(testing::update_supers(self.state.group.applied.0, supers, 0));
     }
 
     /// Opens the round that is `ahead` of the last settled one. All supers observe the same: see [`partial_from`].
     pub(super) fn observe(&self, ahead: u64, letters: &str) -> MergeInput {
-        let meta = &self.state.meta;
-        let queue = self.state.queue.clone();
-        let open = OpenRound { round: meta.settled.plus(ahead), term: meta.term, base: meta.settled };
+        let queue = self.state.members.queue.clone();
+        let open = OpenRound {
+            round: self.state.rounds.settled.plus(ahead),
+            term: self.state.group.term,
+            base: self.state.rounds.settled,
+        };
         let partial = |row: &SeatRow| PartialReport {
             open,
-            cluster: meta.cluster.to_string(),
-            holdings_digest: meta.holdings_digest,
+            cluster: self.state.group.cluster.to_string(),
+            holdings_digest: self.state.ledger.holdings_digest,
             ..partial_from(row.seat.0, &letters[..queue.len()])
         };
-        let partials: Vec<_> = meta.seats.iter().filter(|row| row.takes_part(&open)).map(partial).collect();
+        let partials: Vec<_> = self.state.group.seats.iter().filter(|row| row.takes_part(&open)).map(partial).collect();
         MergeInput { open, signed: partials.iter().map(sign).collect(), partials, queue }
     }
 
@@ -126,7 +129,7 @@ impl Cluster {
     pub(super) fn decide_with(&self, observed: &MergeInput, change: impl FnOnce(&mut Report)) -> Settle {
         let mut report = observed.merge(&self.state);
         change(&mut report);
-        let now_ms = self.state.meta.settled_ms + 10_000;
+        let now_ms = self.state.rounds.settled_ms + 10_000;
         let inputs = DecisionInputs::gather(&self.state, report, observed.signed.clone(), now_ms);
         inputs.run(Some(&NativePolicy::parse(BAN)), Some(&NativePolicy::parse(REWARD)), "native").0
     }
@@ -145,11 +148,11 @@ impl Cluster {
 
     /// The command that settled a round, and the state after it.
     pub(super) fn settlement(&self, round: u64) -> Option<&(Command, State)> {
-        self.log.iter().find(|(_, state)| state.meta.settled.0 == round)
+        self.log.iter().find(|(_, state)| state.rounds.settled.0 == round)
     }
 
     fn log_after(&self, index: LogIndex) -> impl Iterator<Item = &(Command, State)> {
-        self.log.iter().filter(move |(_, state)| state.meta.applied > index)
+        self.log.iter().filter(move |(_, state)| state.group.applied > index)
     }
 
     pub(super) fn audit(&self) -> Result<Totals, Stop> {
@@ -157,22 +160,22 @@ impl Cluster {
     }
 
     pub(super) fn audit_with(&self, auditor: &mut Auditor, has_policies: bool) -> Result<Totals, Stop> {
-        for (command, state) in self.log_after(auditor.state().meta.applied) {
-            if let Some((next, after)) = self.settlement(auditor.state().meta.settled.0 + 1) {
-                auditor.announce(after.meta.applied, next)?;
+        for (command, state) in self.log_after(auditor.state().group.applied) {
+            if let Some((next, after)) = self.settlement(auditor.state().rounds.settled.0 + 1) {
+                auditor.announce(after.group.applied, next)?;
             }
-            auditor.apply(state.meta.applied, command, &mut Available(has_policies))?;
+            auditor.apply(state.group.applied, command, &mut Available(has_policies))?;
         }
         auditor.compare_state(&self.state).map(|()| auditor.totals())
     }
 
     /// Lets a validator follow the log. Returns the rounds whose statements it signs.
     pub(super) fn cosign(&self, cosigner: &mut Cosigner) -> Result<Vec<u64>, Stop> {
-        for (command, state) in self.log_after(cosigner.state().meta.applied) {
-            if let Some((next, after)) = self.settlement(cosigner.state().meta.settled.0 + 1) {
-                cosigner.announce(after.meta.applied, next)?;
+        for (command, state) in self.log_after(cosigner.state().group.applied) {
+            if let Some((next, after)) = self.settlement(cosigner.state().rounds.settled.0 + 1) {
+                cosigner.announce(after.group.applied, next)?;
             }
-            cosigner.apply(state.meta.applied, command, &mut Available(true))?;
+            cosigner.apply(state.group.applied, command, &mut Available(true))?;
         }
         Ok(cosigner.statements().map(|statement| statement.round.0).collect())
     }

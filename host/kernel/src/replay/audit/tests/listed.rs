@@ -72,7 +72,7 @@ impl Cluster {
 
     /// The state before a position of the log, and the entries from there on.
     fn history_from(&self, position: usize) -> (State, impl Iterator<Item = (LogIndex, &Command)>) {
-        let entries = self.log[position..].iter().map(|(command, after)| (after.meta.applied, command));
+        let entries = self.log[position..].iter().map(|(command, after)| (after.group.applied, command));
         (self.log[position - 1].1.clone(), entries)
     }
 }
@@ -89,7 +89,7 @@ fn decide(inputs: DecisionInputs, ban: &str, reward: &str) -> Settle {
 fn an_audit_repeats_the_rounds_of_a_list_and_finds_a_lie_about_a_check() {
     let (mut cluster, _) = Cluster::with_list();
     cluster.audit().unwrap();
-    let at = cluster.state.queue.binary_search(&listed("dead")).unwrap();
+    let at = cluster.state.members.queue.binary_search(&listed("dead")).unwrap();
     let observed = cluster.observe_checks(&["broken", "dead"]);
     cluster.settle(cluster.decide_with(&observed, |report| report.presence[at] = presence::UP));
     assert_eq!(difference(cluster.audit()).node, Some(listed("dead")));
@@ -119,7 +119,7 @@ fn a_shadow_follows_syncs_and_pays_only_a_claimed_member() {
 
     let points = |name| shadow.tally().members.get(&listed(name)).map(|it| (it.real_points.0, it.simulated_points.0));
     assert_eq!(["paid", "free", "broken", "dead"].map(points), [Some((120, 240)), None, None, None]);
-    assert_eq!(shadow.simulated.queue, cluster.state.queue);
+    assert_eq!(shadow.simulated.members.queue, cluster.state.members.queue);
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn an_audit_finds_every_change_of_a_stored_payout() {
     }
 
     let mut stored = world.state.clone();
-    stored.payouts.insert(1, Payout { name: "may".into(), ..payout });
+    stored.ledger.for_test().payouts.insert(1, Payout { name: "may".into(), ..payout });
     let Err(Stop::Difference(found)) = auditor.compare_state(&stored) else { panic!("no difference") };
     assert_eq!(found.subject, "stored state, payouts, field `name`");
 }
@@ -45,10 +45,11 @@ fn an_audit_finds_a_wrong_amount_and_a_return_of_other_points() {
     return_rows(&mut world, "april", vec![(0, later[0].clone())]).unwrap();
 
     let auditor = Auditor::new(world.state.clone());
-    let found = |number: u32, rows: &[PayoutRow]| match auditor.compare_payout(&world.state.payouts[&number], rows) {
-        Err(Stop::Difference(found)) => found.subject,
-        other => format!("{other:?}"),
-    };
+    let found =
+        |number: u32, rows: &[PayoutRow]| match auditor.compare_payout(&world.state.ledger.payouts[&number], rows) {
+            Err(Stop::Difference(found)) => found.subject,
+            other => format!("{other:?}"),
+        };
 
     assert_eq!(found(1, &rows), "returned points of the payout march");
     assert_eq!(found(2, &later), "Ok(())");

@@ -25,7 +25,7 @@ impl Cluster {
     }
 
     fn seal_of(&self, batch: u64, code: u16, signers: u8) -> Command {
-        let attestation = self.state.attestation(&self.state.batches[&batch], &[code]).unwrap();
+        let attestation = self.state.attestation(&self.state.records.batches[&batch], &[code]).unwrap();
         let message = pae(ATTESTATION_TYPE, &attestation.payload());
         let signatures = (0..signers).map(|n| (validator(n), Signature(key(50 + n).sign(&message).to_bytes())));
         let attempt = attestation.attempt;
@@ -73,7 +73,7 @@ fn audits_and_statements_find_a_verdict_that_rests_on_false_facts() {
     assert_eq!((found.subject.as_str(), found.node), ("code from the signing policy for record 3", Some(node("a"))));
 
     let cosign = |accepted| {
-        let cluster = lying.state.meta.cluster.clone();
+        let cluster = lying.state.group.cluster.clone();
         lying.cosign(&mut Cosigner::start(cluster, State::default(), None, None, accepted).unwrap())
     };
     assert_eq!(difference(cosign(RoundId(0))), found);
@@ -83,8 +83,8 @@ fn audits_and_statements_find_a_verdict_that_rests_on_false_facts() {
 #[test]
 fn an_audit_finds_a_deleted_counter() {
     let mut cluster = Cluster::with_batches(FeatureLevel::NEWEST, "quota");
-    let (key, _) = cluster.state.usage.iter().next().unwrap();
-    cluster.state.usage.set(key, None);
+    let (key, _) = cluster.state.records.usage.iter().next().unwrap();
+    cluster.state.records.for_test().usage.set(key, None);
     assert_eq!(difference(cluster.audit()).subject, "stored state, count of an author's records");
 }
 
@@ -98,7 +98,7 @@ fn a_quota_is_backtested_on_history_of_other_policies_and_levels() {
 
         let mut state = State::default();
         let quota = NativePolicy::parse("quota");
-        let replay = |(command, after): &(Command, State)| PastBatch::replay(&mut state, after.meta.applied, command);
+        let replay = |(command, after): &(Command, State)| PastBatch::replay(&mut state, after.group.applied, command);
         let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.evaluate(&quota, "{}").unwrap().0);
         assert_eq!(verdicts.map(|verdict| verdict == Verdict::Signed).collect::<Vec<_>>(), [false, true, true]);
     }
@@ -107,7 +107,9 @@ fn a_quota_is_backtested_on_history_of_other_policies_and_levels() {
 #[test]
 fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
     let mut cluster = Cluster::with_batches(FeatureLevel::SEVEN, "sign");
-    assert!(cluster.state.usage.iter().next().is_none() && cluster.state.contents[&1].authors.is_none());
+    assert!(
+        cluster.state.records.usage.iter().next().is_none() && cluster.state.records.contents[&1].authors.is_none()
+    );
     let upload = PolicyUpload::native("quota");
     upload.chunks().into_iter().for_each(|chunk| cluster.accept(chunk));
     assert!(upload.stage(0).feature().level() == FeatureLevel::EIGHT && !cluster.apply(upload.stage(0)));
@@ -117,7 +119,7 @@ fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
     cluster.activate_signing("quota");
 
     let sent_count = |state: &State, batch: u64| {
-        state.contents_to_evaluate(&state.batches[&batch]).unwrap().authors.map(|facts| facts[0].today.records)
+        state.contents_to_evaluate(&state.records.batches[&batch]).unwrap().authors.map(|facts| facts[0].today.records)
     };
     assert_eq!(sent_count(&cluster.state, 4), None, "the batch keeps its policy, which does not read the facts");
     for batch in [1, 4, 1] {
@@ -144,7 +146,7 @@ fn replay_without_members(cluster: &Cluster) -> Result<(State, usize), NeedsMemb
     let mut batches = 0;
     for (command, after) in &cluster.log {
         let batch =
-            PastBatch::replay_without_members(&mut state, cluster.state.meta.settled, after.meta.applied, command)?;
+            PastBatch::replay_without_members(&mut state, cluster.state.rounds.settled, after.group.applied, command)?;
         batches += usize::from(batch.is_some());
     }
     Ok((state, batches))
@@ -160,7 +162,7 @@ fn batches_are_replayed_without_members_until_history_differs() {
     }
 
     let (state, batches) = replay_without_members(&cluster).unwrap();
-    assert_eq!((batches, &state.batches), (3, &cluster.state.batches));
+    assert_eq!((batches, &state.records.batches), (3, &cluster.state.records.batches));
     assert!(state.members.values().all(|member| member.hot.age == 0));
 
     let mut unsigned = cluster.clone();
@@ -170,7 +172,7 @@ fn batches_are_replayed_without_members_until_history_differs() {
     // Only the cluster refuses the first record, so its batch 5 has the second one.
     let mut charging = cluster.clone();
     for fee in [u32::MAX, 0] {
-        charging.state.meta.tariff.record_fee = fee;
+        charging.state.policies.for_test().tariff.record_fee = fee;
         charging.order_record();
     }
     charging.accept(charging.seal_of(5, 0, 3));

@@ -69,7 +69,7 @@ fn a_revoked_replaced_or_expired_token_decides_nothing() {
     assert_eq!(decide(&mut world, "operator", Operation::Expel(id(1))).reply, invalid);
     world.operate("", add("operator", OperatorRole::Operator, "renewed")).reply.unwrap();
 
-    let founder = world.state.meta.seats[0].holder.clone();
+    let founder = world.state.group.seats[0].holder.clone();
     let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: world.now_ms, level: FeatureLevel::NEWEST };
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     assert_eq!(world.state.operators().count(), 0, "a token may have been revoked after the backup");

@@ -31,7 +31,7 @@ fn a_permit_admits_one_validator_once() {
     issue(world, 1, role).unwrap();
     assert_eq!(join(world, 1, "A", TrustedRole::Super), UNKNOWN);
     join(world, 1, "A", role).unwrap();
-    assert!(world.state.validators.get(&node("A")).is_some());
+    assert!(world.state.records.validators.get(&node("A")).is_some());
 
     assert_eq!(join(world, 1, "B", role), used_by("A"));
     let taken = Rejection::Permit(PermitError::AddressTaken(node("A")));
@@ -53,7 +53,7 @@ fn a_super_can_retry_until_it_has_its_seat() {
     join(world, 1, "A", role).unwrap();
 
     let new = Super { node: node("A"), name: String::new(), address: "10.0.0.9:7001".into() };
-    let supers = Vec::from([world.state.meta.seats[0].holder.clone(), new]);
+    let supers = Vec::from([world.state.group.seats[0].holder.clone(), new]);
     world.apply(testing::update_supers(9, supers, world.now_ms)).reply.unwrap();
     assert_eq!(join(world, 1, "A", role), used_by("A"));
 }
@@ -71,7 +71,7 @@ fn permits_are_limited_in_number_and_time_and_can_be_revoked() {
     world.now_ms += 60_000;
     assert_eq!(join(world, 1, "A", role), UNKNOWN);
     issue(world, PERMITS, role).unwrap();
-    assert_eq!(world.state.meta.permits.as_ref().map(Vec::len), Some(1));
+    assert_eq!(world.state.access.permits.as_ref().map(Vec::len), Some(1));
 }
 
 #[test]

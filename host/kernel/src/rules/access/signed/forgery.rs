@@ -43,7 +43,7 @@ impl State {
         }
         let Some(Evidence { payload_type, proof, now_ms, key }) = command.evidence() else { return Ok(()) };
 
-        let mut derived = proof.and_then(|proof| proof.command(payload_type, &self.meta.cluster, now_ms, key).ok());
+        let mut derived = proof.and_then(|proof| proof.command(payload_type, &self.group.cluster, now_ms, key).ok());
         if let (Some(derived), Some(via)) = (&mut derived, command.via()) {
             derived.set_via(via);
         }
@@ -56,9 +56,8 @@ impl State {
 
     /// The recent forgeries of supers that are still in the group, the latest first.
     pub fn open_forgeries(&self) -> impl Iterator<Item = &Forgery> {
-        let meta = &self.meta;
-        meta.forgeries.iter().flatten().filter(move |forgery| {
-            meta.stamp_ms.saturating_sub(forgery.time_ms) < FORGERY_ALERT_MS && meta.has_seat(forgery.via)
+        self.access.forgeries.iter().flatten().filter(move |forgery| {
+            self.clock.stamp_ms.saturating_sub(forgery.time_ms) < FORGERY_ALERT_MS && self.group.has_seat(forgery.via)
         })
     }
 }

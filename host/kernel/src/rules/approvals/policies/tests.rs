@@ -208,7 +208,7 @@ fn an_approval_ends_with_its_signers_or_its_week() {
 fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() {
     let mut world = with_address();
     world.require_all();
-    let now_ms = world.state.meta.stamp_ms;
+    let now_ms = world.state.clock.stamp_ms;
     let member = world.state.members[&id(1)].profile.number;
     let close = |world: &World, rate, until_ms| {
         let until = Some(CutOff::new(until_ms, 0, [(member, Points(20))]));
@@ -271,7 +271,7 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
     let price = Price::new(Basis::Budget, "100", Decimals::new(0)).ok();
     let terms = PayoutRequest { price, ..first_payout("march", 0) };
     let number = world.approve_all(&terms.clone().into_operation());
-    let requested_ms = world.state.meta.stamp_ms;
+    let requested_ms = world.state.clock.stamp_ms;
     let words = world.signed_fields(number);
 
     world.approve_all(&compensation(1_000));
@@ -290,7 +290,7 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
     assert!(words.contains(&rows_line(payout.digest)) && rows.len() == 4, "{words}");
     assert_eq!([1, 2, 3].map(|key| world.state.members[&id(key)].hot.earned.0), [1_010, 30, 15]);
     assert_eq!(payout.until_ms, Some(requested_ms));
-    assert!(world.state.attachments.keys().eq([&crate::rules::access::attachments::PAID_LINES]));
+    assert!(world.state.attachments.keys().eq([&crate::state::attachments::PAID_LINES]));
     world.check_consistency();
 }
 

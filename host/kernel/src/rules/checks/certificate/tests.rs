@@ -40,7 +40,7 @@ fn settle(world: &mut World, seats: &str) -> usize {
             'x' => (HostReason::CertificateExpired.into(), None),
             _ => (HostReason::Busy.into(), None),
         };
-        let queue = &world.state.queue;
+        let queue = &world.state.members.queue;
         let mut targets = Targets::of(&world.state, queue).with_certificates(&world.state, queue, Seat(seat));
         targets.note_conclusion(
             0,

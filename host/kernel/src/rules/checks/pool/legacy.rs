@@ -8,7 +8,7 @@ use crate::model::members::service::ServiceData;
 use crate::model::members::{Member, Profile, QueueState};
 use crate::model::rounds::Presence;
 use crate::rules::checks::finding::pool_address;
-use crate::{Effects, Ip, RoundId, RoundRecord, State};
+use crate::{Ip, RoundId, RoundRecord, State};
 
 impl Relapses {
     fn after(before: Option<Self>, finding: Finding, round: RoundId) -> Option<Self> {
@@ -84,7 +84,7 @@ impl Profile {
 
 impl State {
     /// Applies the checks of a round. Call this before the queue changes.
-    pub(crate) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord, effects: &mut Effects) {
+    pub(crate) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord) {
         let round = record.round;
         let is_trusted = !record.guard_result.is_suspect();
         let findings = self.findings(checks, is_trusted);
@@ -92,8 +92,8 @@ impl State {
             relapses.is_none_or(|relapses| relapses.return_round().is_some_and(|from| from <= round))
         };
 
-        let settled = self.meta.settled;
-        let renewed = self.meta.pool_renewal.map_or(round, |renewal| renewal.round);
+        let settled = self.rounds.settled;
+        let renewed = self.checks.pool_renewal.map_or(round, |renewal| renewal.round);
         let without_pass = |place: PoolPlace| {
             let passed = place.passed.unwrap_or(renewed);
             if round.since(passed) < PASS_ROUNDS { Some(PoolPlace { passed: Some(passed), ..place }) } else { None }
@@ -117,7 +117,7 @@ impl State {
         }
 
         let all_fail = !has_pass && 2 * failed > pooled;
-        for ((node, member), finding) in self.members.iter_mut().zip(findings) {
+        for (member, finding) in self.members.values_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let relapses = if has_pass { Relapses::after(data.relapses, finding, round) } else { data.relapses };
             let is_struck = is_trusted && member.hot.presence == Presence::Down;
@@ -133,13 +133,12 @@ impl State {
 
             if (data.place, data.relapses) != (place, relapses) {
                 member.profile.set_place(settled, place, relapses);
-                effects.store_profile(*node, member);
             }
         }
 
         if has_pass {
-            self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
-        } else if let Some(renewal) = &mut self.meta.pool_renewal {
+            self.checks.renew_pool(Renewal::new(round, record.now_ms));
+        } else if let Some(renewal) = self.checks.renewal_mut() {
             renewal.missed = Some(match renewal.missed {
                 Some(OldCause::Restored) => OldCause::Restored,
                 _ if all_fail => OldCause::AllFailed,

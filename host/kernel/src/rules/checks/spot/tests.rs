@@ -33,8 +33,8 @@ fn with_followers() -> World {
 }
 
 fn settle_row(world: &mut World, verdict: Verdict) {
-    let mut partial = checked(0, &"-".repeat(world.state.queue.len()));
-    let mut columns = CheckColumns::unchecked(world.state.queue.len());
+    let mut partial = checked(0, &"-".repeat(world.state.members.queue.len()));
+    let mut columns = CheckColumns::unchecked(world.state.members.queue.len());
     columns.set(0, verdict.into());
     partial.checks.as_mut().unwrap().columns = columns;
     world.settle_partial(partial);
@@ -43,7 +43,7 @@ fn settle_row(world: &mut World, verdict: Verdict) {
 fn command(world: &World, node: NodeId, verdict: Verdict) -> Command {
     let endpoint = world.state.members[&node].profile.endpoint().unwrap();
     Command::SpotChecks(SpotChecks {
-        via: Some(world.state.meta.seats[0].holder.node),
+        via: Some(world.state.group.seats[0].holder.node),
         policy: policy("check"),
         results: vec![SpotResult { node, endpoint, result: verdict.into(), address: Some(V4), ipv6: None }],
         now_ms: world.now_ms,
@@ -189,7 +189,7 @@ fn a_void_check_a_silence_a_shared_failure_and_the_last_failure_take_no_place() 
 fn strikes_and_pay_are_the_same_with_and_without_spot_checks_and_no_penalty_is_bypassed() {
     let mut plain = with_followers();
     let mut world = with_followers();
-    while world.state.queue.len() == 5 {
+    while world.state.members.queue.len() == 5 {
         for world in [&mut plain, &mut world] {
             world.check_round("fpppp");
         }
@@ -199,7 +199,7 @@ fn strikes_and_pay_are_the_same_with_and_without_spot_checks_and_no_penalty_is_b
         let rows = |world: &World| world.state.members.values().map(|member| member.hot.clone()).collect::<Vec<_>>();
         assert_eq!(rows(&world), rows(&plain));
         assert_eq!(shown(&world, node("A")).0, world.state.members[&node("A")].hot.standing.is_paid());
-        assert!(world.state.meta.settled < RoundId(20), "the policy bans nobody");
+        assert!(world.state.rounds.settled < RoundId(20), "the policy bans nobody");
     }
 }
 

@@ -6,7 +6,7 @@ use crate::observe::rounds::fixture::{self, node, partial_from, row, sign};
 /// A cluster with this number of seats, as a super sees it whose state after round 9 is named by a letter.
 fn state(seats: usize, own: char) -> State {
     let mut state = fixture::state(seats as u8, 1);
-    state.meta.holdings_digest = Some(Digest([own as u8; 32]));
+    state.ledger.for_test().holdings_digest = Some(Digest([own as u8; 32]));
     state
 }
 
@@ -74,7 +74,8 @@ fn repeated_forged_and_unseated_reports_do_not_count() {
 fn reports_are_compared_with_the_digest_of_their_base() {
     let mut state = state(3, 'a');
     let mut check = StateCheck::new(&state);
-    (state.meta.settled, state.meta.holdings_digest) = (RoundId(10), Some(Digest([b'b'; 32])));
+    (state.rounds.for_test().settled, state.ledger.for_test().holdings_digest) =
+        (RoundId(10), Some(Digest([b'b'; 32])));
     check.note_settlement(&state);
     check.note_settlement(&state);
     assert_eq!(check.outvoted_after(&state, &reports("aaa")), None);
@@ -85,7 +86,7 @@ fn reports_are_compared_with_the_digest_of_their_base() {
 #[test]
 fn a_super_that_rejected_a_settlement_of_the_majority_is_outvoted() {
     let mut state = state(3, 'a');
-    state.meta.settled = RoundId(8);
+    state.rounds.for_test().settled = RoundId(8);
     assert_eq!(StateCheck::new(&state).outvoted_after(&state, &reports("aa-")), Some(RoundId(9)));
 }
 
@@ -122,7 +123,7 @@ fn a_dispute_lasts_until_a_majority_or_an_operator_ends_it() {
     }
 
     let mut later = three;
-    later.meta.settled = RoundId(10);
+    later.rounds.for_test().settled = RoundId(10);
     check.note_settlement(&later);
     assert!(!check.is_disputed(), "another leader has settled the round");
 }

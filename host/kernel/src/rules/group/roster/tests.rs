@@ -22,14 +22,14 @@ fn update_supers(world: &mut World, membership_index: u64, names: &[&str]) -> Ou
 
 fn seats(world: &World) -> String {
     let row = |row: &SeatRow| format!("{}:{}", row.seat, row.holder.name);
-    let rows: Vec<String> = world.state.meta.seats.iter().map(row).collect();
+    let rows: Vec<String> = world.state.group.seats.iter().map(row).collect();
     rows.join(" ")
 }
 
 /// Settles a round with this change to its seat reports.
 fn settle(world: &mut World, change: impl Fn(&mut SeatReport)) {
     let mut settle = world.settlement(&SimulatedRound::default());
-    let rows = world.state.meta.seats.iter().chain(&world.state.meta.removed_seats);
+    let rows = world.state.group.seats.iter().chain(&world.state.group.removed_seats);
     let mut seats: Vec<SeatReport> = rows
         .map(|row| SeatReport { seat: row.seat, grace_until: row.grace_until, ..settle.report.seats[0].clone() })
         .collect();
@@ -53,7 +53,7 @@ fn a_super_gets_the_lowest_free_seat_and_keeps_it_until_it_is_removed() {
 
     update_supers(&mut world, 12, &["d"]);
     assert_eq!(seats(&world), "3:d");
-    let row = &world.state.meta.seats[0];
+    let row = &world.state.group.seats[0];
     assert_eq!((row.first_base, row.reported), (RoundId(2), true));
 }
 
@@ -61,16 +61,16 @@ fn a_super_gets_the_lowest_free_seat_and_keeps_it_until_it_is_removed() {
 fn a_repeated_roster_changes_nothing_and_an_earlier_one_is_rejected() {
     let mut world = cluster();
     update_supers(&mut world, 9, &["super", "b"]);
-    let before = world.state.meta.clone();
+    let before = world.state.meta();
     update_supers(&mut world, 9, &["b", "super"]);
-    assert_eq!((&world.state.meta.seats, &world.state.meta.removed_seats), (&before.seats, &before.removed_seats));
+    assert_eq!((&world.state.group.seats, &world.state.group.removed_seats), (&before.seats, &before.removed_seats));
 
     let late = update_supers(&mut world, 8, &["super"]);
     assert_eq!(
         late.reply,
         Err(Rejection::OutOfBounds { what: "the change of the group".into(), min: 9, max: u64::MAX })
     );
-    assert_eq!(world.state.meta.seats, before.seats);
+    assert_eq!(world.state.group.seats, before.seats);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn invalid_rosters_are_rejected() {
     for (names, reply) in [
         (&[][..], Rejection::OutOfBounds { what: "the number of supers".into(), min: 1, max: 8 }),
         (&nine[..], Rejection::OutOfBounds { what: "the number of supers".into(), min: 1, max: 8 }),
-        (&["super", "b", "b"][..], Rejection::Malformed { what: "a super that is named twice".into() }),
+        (&["super", "b", "b"][..], Rejection::malformed("a super that is named twice")),
         (&["super", "A"][..], Rejection::WrongRole),
     ] {
         assert_eq!(update_supers(&mut world, 9, names).reply, Err(reply), "{names:?}");
@@ -92,7 +92,7 @@ fn invalid_rosters_are_rejected() {
 fn a_new_address_is_stored_and_acknowledgements_of_a_removed_super_are_deleted() {
     let mut world = cluster();
     update_supers(&mut world, 9, &["super"]);
-    assert_eq!(world.state.meta.seats[0].holder.address, "a:1");
+    assert_eq!(world.state.group.seats[0].holder.address, "a:1");
     assert_eq!(world.state.policies[&policy("flat")].ready_seats, [Seat(0)]);
 
     let outcome = update_supers(&mut world, 10, &["b"]);
@@ -110,7 +110,7 @@ fn a_new_address_is_stored_and_acknowledgements_of_a_removed_super_are_deleted()
 fn a_new_seat_takes_part_from_the_next_base_on() {
     let mut world = cluster();
     update_supers(&mut world, 9, &["super", "b"]);
-    let [old, new] = &world.state.meta.seats[..] else { panic!("two seats") };
+    let [old, new] = &world.state.group.seats[..] else { panic!("two seats") };
     let open_on = |base| OpenRound { round: RoundId(base + 1), term: world.term, base: RoundId(base) };
     assert_eq!(
         (old.takes_part(&open_on(1)), new.takes_part(&open_on(1)), new.takes_part(&open_on(2))),
@@ -132,7 +132,7 @@ fn bits_of_a_removed_seat_are_cleared_after_its_grace_or_when_the_seat_is_needed
 
     update_supers(&mut world, 11, &["super", "d", "e", "f", "g", "h", "i", "j"]);
     assert_eq!(last_pinged_by(&world), [0b001, 0], "no seat is free for the new supers");
-    assert!(world.state.meta.removed_seats.is_empty());
+    assert!(world.state.group.removed_seats.is_empty());
     assert_eq!(seats(&world), "0:super 1:i 2:j 3:d 4:e 5:f 6:g 7:h");
 }
 
@@ -204,5 +204,5 @@ fn a_super_of_the_latest_roster_cannot_join_as_a_member() {
     let refused = world.apply(Command::Join(join)).reply;
     assert_eq!(refused, Err(Rejection::WrongRole));
     let node: NodeId = node("super");
-    assert!(world.state.meta.removed_seats.iter().any(|row| row.holder.node == node));
+    assert!(world.state.group.removed_seats.iter().any(|row| row.holder.node == node));
 }

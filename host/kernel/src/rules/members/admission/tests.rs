@@ -68,7 +68,7 @@ fn a_new_cluster_admits_a_follower_from_another_machine_only_with_an_invitation(
     }
     assert_eq!(join(9, "10.0.0.2", Some("one")), None);
     assert!(world.state.may_read_records(&id(9)) && !world.state.may_read_records(&id(10)));
-    assert!(world.state.may_read_records(&world.state.meta.seats[0].holder.node), "a super fetches them for backups");
+    assert!(world.state.may_read_records(&world.state.group.seats[0].holder.node), "a super fetches them for backups");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn an_admitted_key_joins_and_an_expelled_one_never_returns() {
     world.operate("spam", Operation::Expel(id(1))).reply.unwrap();
     world.now_ms += 40 * 24 * HOUR_MS;
     (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
-    assert!(world.state.queue.is_empty());
+    assert!(world.state.members.queue.is_empty());
     world.join_key(2).unwrap();
     assert_eq!((world.state.members[&id(2)].profile.class, world.state.key_status(&id(2))), (5, None));
 

@@ -16,7 +16,7 @@ fn of_presence(presence: Presence, has_failed_check: bool, is_suspect: bool) -> 
 }
 
 pub(crate) fn of_member(state: &State, member: &Member) -> RoundFacts {
-    of_presence(member.hot.presence, member.lacks_service(), state.meta.suspect)
+    of_presence(member.hot.presence, member.lacks_service(), state.rounds.suspect)
 }
 
 pub(crate) fn of_record(record: &RoundRecord, member: MemberNumber) -> Option<RoundFacts> {
@@ -36,6 +36,6 @@ pub(crate) fn network_of_record(record: &RoundRecord) -> ConditionCounts {
 
 /// An estimate from the number of rounds since then.
 pub(crate) fn served_ms(state: &State, member: &Member) -> u64 {
-    let rounds = state.meta.settled.since(member.hot.last_up);
-    state.meta.settled_ms.saturating_sub(rounds.saturating_mul(state.meta.settings.interval_ms))
+    let rounds = state.rounds.settled.since(member.hot.last_up);
+    state.rounds.settled_ms.saturating_sub(rounds.saturating_mul(state.settings.active.interval_ms))
 }

@@ -5,7 +5,7 @@ use crate::{Command, Leave, Operation, Settings};
 
 fn hello(world: &World, name: &str) -> Hello {
     let join = world.join(name);
-    let cluster = world.state.meta.cluster.to_string();
+    let cluster = world.state.group.cluster.to_string();
     Hello { source_port: join.port, join, cluster, port_taken: false, busy_ms: None, advertises_loopback: true }
 }
 
@@ -75,7 +75,7 @@ fn a_ban_names_the_earliest_return() {
     world.settle(&SimulatedRound::default());
     world.operate("too loud", Operation::Ban { node: node("A"), rounds: 5 });
     let refusal = world.state.check_hello(&hello(&world, "A")).unwrap_err();
-    let until_ms = world.now_ms + 5 * world.state.meta.settings.interval_ms;
+    let until_ms = world.now_ms + 5 * world.state.settings.active.interval_ms;
     assert_eq!(refusal, HelloRejection::Banned { until: RoundId(6), until_ms, reason: "too loud".into() });
 }
 
@@ -108,7 +108,7 @@ fn hellos_of_a_member_are_limited_per_round() {
         world.apply(Command::Join(hello.join.clone()));
     }
 
-    let retry_ms = world.state.meta.settings.interval_ms;
+    let retry_ms = world.state.settings.active.interval_ms;
     let same = hello.clone();
     let unsupported = ProtocolVersion { major: 9, minor: 9 };
     hello.join.software = "0.2.0".into();

@@ -125,7 +125,7 @@ impl fmt::Display for NumberNote {
             Self::Unreadable { key, count, example } => write!(
                 f,
                 "{} no whole number of at most 18 digits in the label `{key}`, but a value such as `{}`. The policy \
-                 treats that label as missing; set it again with `pingward nodes set`, or in its list",
+                 treats that label as missing",
                 pluralize(count, "node has", "nodes have"),
                 plain::shortened(example, SHOWN_CHARS)
             ),
@@ -180,7 +180,7 @@ impl State {
         match conversion.problems.pop_first() {
             Some((_, (key, problem))) => {
                 let skip = super::table::LabelSkip::NoNumber(key, problem);
-                Err(Rejection::Malformed { what: format!("no label was set: {skip}") })
+                Err(Rejection::malformed(format!("no label was set: {skip}")))
             }
             None => Ok(conversion.notes),
         }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::numbers::{NumberNote, NumberProblem, is_mostly_numbers, read_column};
 use crate::model::members::labels::{LABELS, Labels, WEIGHT, check_key};
 use crate::model::members::{LabelError, LabelTable};
-use crate::{ChangeSubject, Decision, Effects, Feature, NodeId, Rejection, Reply, State};
+use crate::{ChangeSubject, Cure, Decision, Effects, Feature, NodeId, Rejection, Reply, State};
 
 /// A table can remove all labels of a member, and set as many others.
 const KEYS: usize = 2 * LABELS;
@@ -52,7 +52,7 @@ impl LabelSkip {
 impl fmt::Display for LabelSkip {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UnknownNode => f.write_str("no member has this key or name; `pingward nodes` lists them"),
+            Self::UnknownNode => f.write_str("no member has this key or name"),
             Self::AmbiguousName => f.write_str("several members have this name; write the key"),
             Self::RepeatedNode => {
                 f.write_str("the node has several rows, perhaps one with a replaced key; combine them")
@@ -140,7 +140,7 @@ impl State {
         check_keys(keys.iter().copied())?;
         if removes_others && keys.is_empty() {
             let cure = "Send CSV with a header such as `node,bytes`; a request to the API names them in `keys`";
-            return Err(Rejection::Malformed { what: format!("the table names no labels to remove. {cure}") });
+            return Err(Rejection::malformed(format!("the table names no labels to remove. {cure}")));
         }
 
         let mut plan = LabelPlan { keys: keys.into_iter().cloned().collect(), ..LabelPlan::default() };
@@ -195,7 +195,7 @@ impl State {
         let mut removals = Vec::new();
         for (node, member) in self.members.iter().filter(|(node, _)| !rows_of.contains_key(node)) {
             let before = member.own_labels();
-            let after = before.with(keys.iter().map(|key| (key.as_str(), "")), self.meta.level)?;
+            let after = before.with(keys.iter().map(|key| (key.as_str(), "")), self.settings.level)?;
             if after != before {
                 removals.push(LabelChange { node: *node, before, after });
             }
@@ -224,8 +224,7 @@ impl State {
 
         // The request means to replace earlier values, but this key has none.
         if removes_others && self.is_new_label(given) {
-            let cure = "Rename the column, or add the new label without `--remove-others`";
-            return Err(Rejection::Malformed { what: format!("no label was set: {note}. {cure}") });
+            return Err(Cure::KeepOtherLabels.of(format!("no label was set: {note}")));
         }
         Ok(Some(note))
     }
@@ -252,7 +251,7 @@ impl State {
 
         let before = member.own_labels();
         let cells = cells.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let after = before.with(cells, self.meta.level).map_err(LabelSkip::BadLabel)?;
+        let after = before.with(cells, self.settings.level).map_err(LabelSkip::BadLabel)?;
         Ok(LabelChange { node, before, after })
     }
 
@@ -265,7 +264,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         check_keys(table.keys.iter())?;
         if !table.rows.is_sorted_by(|(one, _), (next, _)| one < next) {
-            return Err(Rejection::Malformed { what: "the labels: the members are not in order".into() });
+            return Err(Rejection::malformed("the labels: the members are not in order"));
         }
 
         let mut changes = Vec::new();
@@ -274,7 +273,7 @@ impl State {
             let node = if self.has(Feature::SteadyShares) { self.latest_key(node) } else { *node };
             let Some(before) = self.members.get(&node).map(|member| member.own_labels()) else { continue };
             let cells = table.keys.iter().zip(cells).filter_map(|(key, cell)| Some((key.as_str(), cell.as_deref()?)));
-            let after = before.with(cells, self.meta.level)?;
+            let after = before.with(cells, self.settings.level)?;
             if after != before {
                 changes.push(LabelChange { node, before, after });
             }
@@ -291,7 +290,7 @@ impl State {
                 effects,
             );
         }
-        changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, effects));
+        changes.into_iter().for_each(|change| self.store_labels(change.node, change.after));
         Ok(Reply::Changed { count })
     }
 }

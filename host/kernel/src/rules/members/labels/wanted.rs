@@ -72,7 +72,7 @@ impl State {
         let before = self.members.get(&node)?.own_labels();
         // The operation rejects invalid labels, so they lose nothing.
         let after =
-            before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.meta.level).ok()?;
+            before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.settings.level).ok()?;
         self.values_lost_by_changes(&[LabelChange { node, before, after }])
     }
 

@@ -92,9 +92,9 @@ impl State {
         let ids: BTreeSet<&str> = rows.iter().map(|row| row.id.as_str()).collect();
         if change.size() > limit
             || ids.len() < rows.len()
-            || !rows.iter().all(|row| row.is_valid() && row.check_level(self.meta.level).is_ok())
+            || !rows.iter().all(|row| row.is_valid() && row.check_level(self.settings.level).is_ok())
         {
-            return Err(Rejection::Malformed { what: "the rows of the list".into() });
+            return Err(Rejection::malformed("the rows of the list"));
         }
 
         let is_on_list = |node: &&NodeId| {
@@ -122,7 +122,7 @@ impl State {
         for (_, node, row) in changes {
             let before = labels_of(self, node);
             match row {
-                Some(row) => self.put_row(list, *node, row, effects),
+                Some(row) => self.put_row(list, *node, row),
                 None => self.drop_row(*node, effects),
             }
             if let Some((before, after)) = before.zip(labels_of(self, node))
@@ -142,8 +142,8 @@ impl State {
     }
 
     /// The member enters the queue with the next settlement.
-    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, effects: &mut Effects) {
-        let settled = self.meta.settled;
+    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow) {
+        let settled = self.rounds.settled;
         if !self.members.contains_key(&node) {
             // A forgotten member does not get its owner back, because its id may now stand for another server.
             self.add_absent_member(node, String::new(), placeholder_ip(&node));
@@ -159,22 +159,19 @@ impl State {
         let was_dropped = member.is_dropped();
         member.profile.list_entry = Some(Box::new(entry));
         if was_dropped {
-            member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
+            member.note_restriction_change(self.settings.level, self.clock.stamp_ms);
         }
 
         member.profile.name = row.name();
         member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
-        effects.store_profile(node, member);
-        effects.store_hot(member.profile.number);
     }
 
     fn drop_row(&mut self, node: NodeId, effects: &mut Effects) {
         self.dequeue(node, effects);
         let Some(member) = self.members.get_mut(&node) else { return };
-        member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
+        member.note_restriction_change(self.settings.level, self.clock.stamp_ms);
         member.profile.list_entry.iter_mut().for_each(|entry| entry.is_dropped = true);
         // A member that a restore has taken out of the queue would otherwise keep its place in the pool.
         member.hot.absence = Absence::NONE;
-        effects.store_profile(node, member);
     }
 }

@@ -51,7 +51,7 @@ impl<'a> BannedServers<'a> {
 
 /// The server of a member; `None` unless the member is banned or expelled.
 fn banned_server(state: &State, node: &NodeId, member: &Member) -> Option<String> {
-    if !member.is_banned(state.meta.settled) && state.check_key(node) != Err(AdmissionError::Expelled) {
+    if !member.is_banned(state.rounds.settled) && state.check_key(node) != Err(AdmissionError::Expelled) {
         return None;
     }
     Some(member.profile.endpoint()?.server())

@@ -32,7 +32,8 @@ impl<'a> Histories<'a> {
 
         let old = self.state.members.get(node).and_then(|member| member.profile.approved_endpoint());
         let Some(old) = old.filter(|old| **old != row.endpoint) else { return Ok(()) };
-        let (old, new) = (old.place(), row.endpoint.place());
+        let old = old.place();
+        let new = row.endpoint.place();
         if old != new && (self.banned.member_places().contains(&new) || self.is_in_file(&old)) {
             return Err(Skip::MovesHistory);
         }

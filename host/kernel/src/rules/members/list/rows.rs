@@ -115,10 +115,7 @@ impl fmt::Display for Skip {
             }
             Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
             Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
-            Self::BannedServer => f.write_str(
-                "a node with this host and port is banned or expelled; wait until its ban ends, or end it with `pingward bans lift` \
-                 or `pingward nodes admit`",
-            ),
+            Self::BannedServer => f.write_str("a node with this host and port is banned or expelled"),
             Self::MovesBanned => f.write_str(
                 "the node with this id is banned or expelled, and another node has had this URL; give each row the id of \
                  its node",
@@ -129,7 +126,7 @@ impl fmt::Display for Skip {
             ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),
-            Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}; if the URL is no secret, add `--declare-public`"),
+            Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}"),
         }
     }
 }

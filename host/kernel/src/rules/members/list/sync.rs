@@ -106,7 +106,7 @@ impl<'a> Neighbours<'a> {
     /// `dropped` are the members that the same sync drops.
     pub(super) fn of(state: &'a State, list: &str, dropped: &BTreeSet<NodeId>) -> Result<Self, Rejection> {
         if !is_name(list) {
-            return Err(Rejection::Malformed { what: format!("the list's name: {}", crate::ParseIdError::Name) });
+            return Err(Rejection::malformed(format!("the list's name: {}", crate::ParseIdError::Name)));
         }
 
         let mut all = Self { state, taken: BTreeSet::new(), claimed: BTreeMap::new() };
@@ -158,7 +158,7 @@ impl<'a> Neighbours<'a> {
             Ok(()) => {}
         }
 
-        row.check_level(self.state.meta.level)?;
+        row.check_level(self.state.settings.level)?;
         if member.is_some_and(|member| member.is_claimed() && !self.claim_covers(member, &row.endpoint)) {
             return Err(Skip::MovesClaimed);
         }
@@ -285,7 +285,7 @@ impl State {
     pub(super) fn check_list_capacity<T>(&self, changes: &[(RowEffect, NodeId, T)]) -> Result<(), Rejection> {
         let count = |wanted| changes.iter().filter(|(effect, ..)| *effect == wanted).count() as u64;
         let added = count(RowEffect::Added);
-        let settings = &self.meta.settings;
+        let settings = &self.settings.active;
         let entering = added + count(RowEffect::Returned);
 
         // A banned member of a list returns without a hello, so it keeps its place.

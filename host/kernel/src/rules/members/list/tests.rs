@@ -64,8 +64,8 @@ impl World {
     /// Settles rounds in which nobody is connected, and the members with these names fail their checks.
     fn check_listed(&mut self, rounds: usize, failing: &str) {
         for _ in 0..rounds {
-            let mut partial = checked(0, &"-".repeat(self.state.queue.len()));
-            let mut columns = CheckColumns::unchecked(self.state.queue.len());
+            let mut partial = checked(0, &"-".repeat(self.state.members.queue.len()));
+            let mut columns = CheckColumns::unchecked(self.state.members.queue.len());
             for (at, (_, member)) in self.state.queued().enumerate() {
                 columns.set(at, if failing.contains(&member.profile.name) { NOT_FOUND } else { PASSED }.into());
             }
@@ -138,7 +138,7 @@ fn a_second_sync_changes_nothing_and_a_row_that_returns_has_its_history() {
     assert!(!world.sync_letters("abcd").shrinks());
     assert_eq!(world.pool_names(), "abcd");
     world.check_listed(9, "e");
-    assert_eq!((world.state.queue.len(), world.listed("e").hot.strikes), (4, 0));
+    assert_eq!((world.state.members.queue.len(), world.listed("e").hot.strikes), (4, 0));
 
     assert_eq!(world.sync_letters("abcde").count(RowEffect::Returned), 1);
     world.check_listed(3, "");
@@ -165,7 +165,7 @@ fn a_list_beyond_the_limit_of_members_is_refused_as_a_whole() {
 #[test]
 fn the_check_is_the_presence_also_while_checks_are_only_observed() {
     let mut world = World::with_list("observe", "abcd");
-    let targets = Targets::of(&world.state, &world.state.queue);
+    let targets = Targets::of(&world.state, &world.state.members.queue);
     assert!((0..4).all(|at| targets.select(at, None).is_ok()));
     world.check_listed(1, "b");
     let facts = ["a", "b"].map(|id| world.state.facts_of(world.listed(id))).map(|it| (it.observation, it.condition));
@@ -179,7 +179,7 @@ fn rows_that_never_pass_get_no_strike_and_hide_no_later_failure() {
     world.sync_letters("abcdefghij");
     for _ in 0..20 {
         world.check_listed(1, "abc");
-        assert!(!world.state.meta.suspect);
+        assert!(!world.state.rounds.suspect);
     }
     assert_eq!((world.pool_names().as_str(), world.listed("a").hot.strikes), ("defghij", 0));
     assert!(world.state.facts_of(world.listed("a")).has_excuse(ExcuseKind::NeverPassed));
@@ -193,7 +193,7 @@ fn an_operators_ban_ends_without_a_hello() {
     let mut world = World::with_list("enforce", "abcd");
     world.operate("abuse", Operation::Ban { node: key("b"), rounds: 3 }).reply.unwrap();
     world.check_listed(2, "");
-    assert_eq!((world.state.queue.len(), world.pool_names().as_str()), (3, "acd"));
+    assert_eq!((world.state.members.queue.len(), world.pool_names().as_str()), (3, "acd"));
     assert!(world.state.removal_obstacle(world.listed("b")).is_some_and(|why| why.contains("on a list")));
     world.check_listed(2, "");
     assert_eq!((world.listed("b").hot.standing, world.pool_names().as_str()), (Standing::Probation, "abcd"));
@@ -287,7 +287,7 @@ fn the_server_of_a_claimed_member_goes_to_nobody_else_until_it_is_dropped() {
     }
 
     world.sync_letters("");
-    assert_eq!(world.operate("", verify(key("b"))).reply, Err(Rejection::Malformed { what: DROPPED.into() }));
+    assert_eq!(world.operate("", verify(key("b"))).reply, Err(Rejection::malformed(DROPPED)));
     world.operate("", approve("http://b.org")).reply.unwrap();
     world.operate("", verify(key_of("other", "a"))).reply.unwrap();
 }

@@ -131,7 +131,7 @@ fn the_active_window_that_ends_last_is_shown() {
     as_owner(&mut world, OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: HOUR }).unwrap();
     settle(&mut world, 2);
     add(&mut world, &["A"], None, 3 * HOUR, "long").unwrap();
-    let shown = |world: &World| member(world).next_window(&world.state.meta, world.now_ms).unwrap().1.map(String::from);
+    let shown = |world: &World| member(world).next_window(&world.state, world.now_ms).unwrap().1.map(String::from);
     assert_eq!(shown(&world), None);
 
     settle(&mut world, 2);
@@ -169,7 +169,7 @@ fn a_large_selection_causes_only_the_event_of_the_change_log() {
 #[test]
 fn past_windows_make_room_for_new_ones() {
     let mut world = cluster(FeatureLevel::NEWEST);
-    let interval_ms = world.state.meta.settings.interval_ms;
+    let interval_ms = world.state.settings.active.interval_ms;
     for _ in 0..2 * OPERATOR_WINDOWS {
         add(&mut world, &["A"], None, interval_ms, "reboot").unwrap();
         settle(&mut world, 5);

@@ -5,7 +5,7 @@
 
 use crate::model::members::outages::BannedHello;
 use crate::model::members::{Absence, Member};
-use crate::{Effects, Feature, NodeId, Reply, State};
+use crate::{Feature, NodeId, Reply, State};
 
 /// Least number of rounds between two logged hellos of a member.
 const PAUSE_ROUNDS: u64 = 10;
@@ -25,7 +25,7 @@ impl State {
     /// Whether a hello that was refused for a ban must go through the log.
     pub fn should_log_banned_hello(&self, node: &NodeId) -> bool {
         let Some(member) = self.members.get(node) else { return false };
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
 
         let is_banned = member.active_ban(settled).is_some() && member.hot.queue_state.is_out();
         // A hello does not show that a service passes its checks again.
@@ -38,13 +38,13 @@ impl State {
         self.has(Feature::LoneBans) && is_banned && was_silent && is_due
     }
 
-    pub(crate) fn note_banned_hello(&mut self, node: NodeId, effects: &mut Effects) -> Reply {
+    pub(crate) fn note_banned_hello(&mut self, node: NodeId) -> Reply {
         // Another super may have reported the same attempt.
         let Some(member) = self.members.get(&node).filter(|_| self.should_log_banned_hello(&node)) else {
             return Reply::Done;
         };
 
-        let round = self.meta.settled;
+        let round = self.rounds.settled;
         let is_return = match self.recent_banned_hello(member) {
             Some(earlier) => earlier.is_return,
             None => member.hot.absence == Absence::Counted || round.since(member.hot.left_at) > FIRST_RETRY_ROUNDS,
@@ -54,18 +54,17 @@ impl State {
             && let Some(outages) = &mut member.profile.outages
         {
             outages.banned_hello = Some(BannedHello { round, is_return });
-            effects.store_profile(node, member);
         }
         Reply::Done
     }
 
     fn recent_banned_hello(&self, member: &Member) -> Option<BannedHello> {
         let hello = member.profile.open_outages()?.banned_hello;
-        hello.filter(|hello| self.meta.settled.since(hello.round) <= 2 * self.hello_pause_rounds())
+        hello.filter(|hello| self.rounds.settled.since(hello.round) <= 2 * self.hello_pause_rounds())
     }
 
     fn hello_pause_rounds(&self) -> u64 {
         let pause_ms = PAUSE_MS.max(self.members.len() as u64 * PAUSE_PER_MEMBER_MS);
-        PAUSE_ROUNDS.max(pause_ms / self.meta.settings.interval_ms.max(1))
+        PAUSE_ROUNDS.max(pause_ms / self.settings.active.interval_ms.max(1))
     }
 }

@@ -18,7 +18,7 @@ impl State {
             outages.store_within_limit(&node, member, spot.time_ms, effects);
         } else if facts.condition == Condition::Down && outages.lasting.is_none() {
             outages.lasting = Some(Outage {
-                round: self.meta.settled.next(),
+                round: self.rounds.settled.next(),
                 from_ms: spot.time_ms,
                 until_ms: None,
                 kind: OutageKind::Down,
@@ -31,7 +31,7 @@ impl State {
             return;
         }
 
-        self.store_outages(vec![(node, outages)], effects);
+        self.store_outages(vec![(node, outages)]);
     }
 
     /// Whether a spot check that may be later than a round's check saw the opposite.

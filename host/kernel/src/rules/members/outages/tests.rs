@@ -41,7 +41,7 @@ fn member(world: &World) -> &Member {
 #[test]
 fn outages_follow_the_facts_without_any_policy() {
     let mut world = cluster(FeatureLevel::NEWEST);
-    let start_ms = world.state.meta.settled_ms;
+    let start_ms = world.state.rounds.settled_ms;
     let rows = play(&mut world, "-+..+-..-+??+?-+");
     let down = OutageKind::Down;
     let doubtful = OutageKind::Doubtful;
@@ -123,11 +123,11 @@ fn a_rewind_of_the_time_leaves_no_outage_in_the_future() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let true_ms = world.now_ms;
     let jump = |world: &mut World, jump_ms: i64| {
-        let after = world.state.meta.time_changed_at();
+        let after = world.state.clock.time_changed_at();
         let clocks = crate::model::time::ClockOffsets::default();
         let adjust = crate::model::time::AdjustTime { now_ms: world.now_ms, after, jump_ms, clocks };
         world.apply(Command::AdjustTime(adjust)).reply.unwrap();
-        world.now_ms = world.state.meta.stamp_ms;
+        world.now_ms = world.state.clock.stamp_ms;
     };
 
     jump(&mut world, 7_200_000);

@@ -12,7 +12,7 @@ use crate::model::points::Account;
 use crate::rules::members::remove::MIN_ROUNDS_ABSENT;
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Effects, Feature, LedgerLine, LineKind, NodeId, Outcome, Points,
-    Rejection, RowWrite, State,
+    Rejection, State,
 };
 
 impl Member {
@@ -40,7 +40,7 @@ impl Outcome {
 impl State {
     /// The key that replaces a member's key at the next settlement.
     pub fn next_key(&self, node: &NodeId) -> Option<NodeId> {
-        self.meta.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
+        self.members.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
     }
 
     /// The last of a key's successors, or else the key itself.
@@ -54,12 +54,12 @@ impl State {
             if let Some(KeyStatus::Replaced { by, .. }) = self.key_status(key) { Some(*by) } else { None }
         };
         // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
-        core::iter::successors(Some(*key), successor).take(self.wallets.len() + 1)
+        core::iter::successors(Some(*key), successor).take(self.ledger.wallets.len() + 1)
     }
 
     /// Whether a key becomes that of a member at the next settlement.
     pub(crate) fn is_next_key(&self, key: &NodeId) -> bool {
-        self.meta.key_replacements.iter().flatten().any(|(_, new)| new == key)
+        self.members.key_replacements.iter().flatten().any(|(_, new)| new == key)
     }
 
     /// The member with a key.
@@ -82,7 +82,7 @@ impl State {
 
     /// Whether `new` may be the node of `old`, which has joined as a second member because a restore undid the replacement.
     fn is_duplicate(&self, old: &NodeId, new: &NodeId) -> bool {
-        let first = self.meta.restored.as_ref().and_then(|restored| restored.first_new_member);
+        let first = self.restores.history.as_ref().and_then(|restored| restored.first_new_member);
         let (Some(first), Some(member), Some(duplicate)) = (first, self.members.get(old), self.members.get(new)) else {
             return false;
         };
@@ -95,19 +95,19 @@ impl State {
 
     /// Removes a duplicate once no settlement can name it any more. Its points go to the member that gets its key.
     fn remove_duplicate(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
-        let settled = self.meta.settled;
+        let settled = self.rounds.settled;
         let is_gone = |hot: &Hot| hot.queue_state.is_out() && settled.since(hot.left_at) >= MIN_ROUNDS_ABSENT;
         let Some(duplicate) = self.members.get_mut(&new).filter(|duplicate| is_gone(&duplicate.hot)) else { return };
 
-        let points = core::mem::take(&mut duplicate.hot.earned);
+        let earned = duplicate.hot.earned;
+        let points = self.ledger.take(&mut duplicate.hot, earned);
         if let Some(member) = self.members.get_mut(&old) {
-            member.hot.earned = member.hot.earned.plus(points);
-            effects.store_hot(member.profile.number);
+            self.ledger.pass_on(&mut member.hot, points);
         }
 
         let from = Account::Earned(new);
         let to = Account::Earned(old);
-        let line = self.ledger_line(LineKind::Transfer, from, to, points, self.meta.stamp_ms);
+        let line = self.ledger_line(LineKind::Transfer, from, to, points, self.clock.stamp_ms);
         effects.add_line(LedgerLine { reason: "the node had joined twice after a restore".into(), ..line });
         self.forget_member(new, effects);
     }
@@ -123,7 +123,7 @@ impl State {
         let owner = member.owner_key().ok_or(Rejection::Key(KeyError::NoOwner))?;
         // The follower would bring back a server that the operator has taken off the list.
         if member.is_dropped() {
-            return Err(Rejection::Malformed { what: crate::rules::members::list::DROPPED.into() });
+            return Err(Rejection::malformed(crate::rules::members::list::DROPPED));
         }
 
         if let Some(next) = self.next_key(node) {
@@ -140,7 +140,7 @@ impl State {
             return Err(Rejection::Key(KeyError::TooOften(free_ms)));
         }
 
-        let pending = self.meta.key_replacements.as_ref().map_or(0, Vec::len);
+        let pending = self.members.key_replacements.as_ref().map_or(0, Vec::len);
         if pending < KEY_REPLACEMENTS_ROUND { Ok(()) } else { Err(Rejection::SlowDown) }
     }
 
@@ -160,12 +160,11 @@ impl State {
         // The former owner chose it, or a thief of the node's key.
         owner.payout_address = None;
         owner.key.get_or_insert(OwnerKey { is_accepted: true, ..OwnerKey::new(key) }).key = key;
-        effects.store_profile(node, member);
     }
 
     /// Replaces the keys whose owners have asked for it. Call this before the queue is rebuilt.
     pub(crate) fn replace_keys(&mut self, effects: &mut Effects) {
-        for (old, new) in self.meta.key_replacements.take().unwrap_or_default() {
+        for (old, new) in self.members.take_announced_keys() {
             // Since the request, an operator may have expelled either key, dropped the row, or given the new key a role.
             let is_dropped = self.members.get(&old).is_some_and(Member::is_dropped);
             if self.check_key(&old).is_err() || self.is_retired(&old) || is_dropped {
@@ -176,14 +175,14 @@ impl State {
                 self.replace_key(old, new, effects);
             } else if self.is_duplicate(&old, &new) {
                 self.remove_duplicate(old, new, effects);
-                self.meta.key_replacements.get_or_insert_default().push((old, new));
+                self.members.announce_key(old, new);
             }
         }
     }
 
     pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
-        let Some(mut member) = self.members.remove(&old) else { return };
-        let time_ms = self.meta.stamp_ms;
+        let Some(member) = self.members.replace_key_mut(&old, new) else { return };
+        let time_ms = self.clock.stamp_ms;
         let number = member.profile.number;
         member.profile.leave_list();
 
@@ -201,16 +200,10 @@ impl State {
             member.hot.absence = crate::model::members::Absence::NONE;
         }
 
-        effects.writes.push(RowWrite::Profile(old, None));
-        effects.store_profile(new, &member);
-        effects.store_hot(number);
-        self.members.insert(new, member);
-        self.numbers.insert(number, new);
-
-        self.inherit_usage(old, new, effects);
-        self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), effects);
+        self.inherit_usage(old, new);
+        self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }));
         if self.key_status(&new).is_some() {
-            self.set_key_status(new, None, effects);
+            self.set_key_status(new, None);
         }
         if takes_wallet {
             self.move_wallet(old, new, effects);
@@ -227,12 +220,13 @@ impl State {
     }
 
     fn move_wallet(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
-        let now_ms = self.meta.stamp_ms;
-        let Some(wallet) = self.wallets.get_mut(&old).filter(|wallet| wallet.balance > Points::ZERO) else { return };
-        let points = wallet.balance;
-        wallet.take(points, now_ms);
-        self.wallets.entry(new).or_default().credit(points);
-        effects.writes.extend([old, new].map(|key| RowWrite::Wallet(key, self.wallets.get(&key).cloned())));
+        let now_ms = self.clock.stamp_ms;
+        let points = self.wallet_balance(&old);
+        if points <= Points::ZERO {
+            return;
+        }
+
+        self.ledger.transfer(old, new, points, Points::ZERO, now_ms);
         let line = self.ledger_line(LineKind::Transfer, Account::Wallet(old), Account::Wallet(new), points, now_ms);
         effects.add_line(LedgerLine { reason: "the node's key was replaced".into(), ..line });
     }
@@ -245,8 +239,8 @@ impl State {
         {
             let number = member.profile.number;
             let name = member.profile.name.clone();
-            let row = PastOwner { owner, node, number, name, index: effects.index, now_ms: self.meta.stamp_ms };
-            effects.writes.push(RowWrite::PastOwner(Box::new(row)));
+            let row = PastOwner { owner, node, number, name, index: effects.index, now_ms: self.clock.stamp_ms };
+            effects.add_past_owner(row);
         }
     }
 }

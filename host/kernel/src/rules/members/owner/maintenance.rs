@@ -5,7 +5,7 @@ use core::cmp::Reverse;
 
 use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
 use crate::model::members::{MaintenanceError, Member, Window};
-use crate::{Meta, Settings, State};
+use crate::{Settings, State};
 
 impl Settings {
     /// Maintenance that a member may have in any 30 days, ms.
@@ -25,31 +25,31 @@ impl Member {
 
     /// The active window that ends last, or else the next one. Of two equal ones, the operator's counts, because the
     /// owner cannot end it.
-    pub fn next_window(&self, meta: &Meta, now_ms: u64) -> Option<(Window, Option<&str>)> {
+    pub fn next_window(&self, state: &State, now_ms: u64) -> Option<(Window, Option<&str>)> {
         let windows = self.all_windows().into_iter();
-        let open = windows.filter(|(window, _)| window.end_ms > now_ms || window.is_active(meta, now_ms));
+        let open = windows.filter(|(window, _)| window.end_ms > now_ms || window.is_active(&state.clock, now_ms));
         open.min_by_key(|(window, reason)| {
-            let planned_start_ms = (!window.is_active(meta, now_ms)).then_some(window.start_ms);
+            let planned_start_ms = (!window.is_active(&state.clock, now_ms)).then_some(window.start_ms);
             (planned_start_ms, Reverse(window.end_ms), reason.is_none())
         })
     }
 }
 
 impl State {
-    /// A window that ends by this time covers no further round, by any of the [possible times](Meta::possible_offsets_ms).
+    /// A window that ends by this time covers no further round, by any of the [possible times](crate::model::time::ClusterTime::possible_offsets_ms).
     pub(crate) fn earliest_unsettled_ms(&self) -> u64 {
-        quota_time_ms(&self.meta, self.unsettled_since_ms())
+        quota_time_ms(self, self.unsettled_since_ms())
     }
 }
 
 /// The earliest time that a super's clock shows while no majority agrees with the cluster's time; else `now_ms`.
-fn earliest_clock_ms(meta: &Meta, now_ms: u64) -> u64 {
-    now_ms.saturating_add_signed(meta.clock_offsets_ms().iter().copied().fold(0, i64::min))
+fn earliest_clock_ms(state: &State, now_ms: u64) -> u64 {
+    now_ms.saturating_add_signed(state.clock.clock_offsets_ms().iter().copied().fold(0, i64::min))
 }
 
 /// The time by which past windows leave the quota. A wrong time must not make the cluster forget them.
-pub fn quota_time_ms(meta: &Meta, now_ms: u64) -> u64 {
-    now_ms.saturating_add_signed(meta.possible_offsets_ms().fold(0, i64::min))
+pub fn quota_time_ms(state: &State, now_ms: u64) -> u64 {
+    now_ms.saturating_add_signed(state.clock.possible_offsets_ms().fold(0, i64::min))
 }
 
 /// The windows that still count towards the quota.
@@ -72,16 +72,16 @@ pub fn available_ms(windows: &[Window], start_ms: u64, quota_ms: u64) -> u64 {
 }
 
 /// One round from now. It is a whole second, because people name a window by the start that they see.
-pub(crate) fn default_start_ms(now_ms: u64, meta: &Meta) -> u64 {
-    now_ms.saturating_add(meta.settings.interval_ms).div_ceil(1_000).saturating_mul(1_000)
+pub(crate) fn default_start_ms(now_ms: u64, state: &State) -> u64 {
+    now_ms.saturating_add(state.settings.active.interval_ms).div_ceil(1_000).saturating_mul(1_000)
 }
 
 /// The start of a new window. It is at least a round ahead, so it cannot change a round that the policies are judging.
-pub(crate) fn check_start(start_ms: Option<u64>, now_ms: u64, meta: &Meta) -> Result<u64, MaintenanceError> {
-    let earliest_ms = earliest_clock_ms(meta, now_ms).saturating_add(meta.settings.interval_ms);
+pub(crate) fn check_start(start_ms: Option<u64>, now_ms: u64, state: &State) -> Result<u64, MaintenanceError> {
+    let earliest_ms = earliest_clock_ms(state, now_ms).saturating_add(state.settings.active.interval_ms);
     let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
 
-    let start_ms = start_ms.unwrap_or_else(|| default_start_ms(now_ms, meta));
+    let start_ms = start_ms.unwrap_or_else(|| default_start_ms(now_ms, state));
     if !(earliest_ms..=latest_ms).contains(&start_ms) {
         return Err(MaintenanceError::Start { earliest_ms, latest_ms });
     }
@@ -94,12 +94,12 @@ pub(super) fn plan(
     start_ms: Option<u64>,
     duration_ms: u64,
     now_ms: u64,
-    meta: &Meta,
+    state: &State,
 ) -> Result<Window, MaintenanceError> {
-    let settings = &meta.settings;
-    let windows = counted(windows, quota_time_ms(meta, now_ms));
+    let settings = &state.settings.active;
+    let windows = counted(windows, quota_time_ms(state, now_ms));
 
-    let start_ms = check_start(start_ms, now_ms, meta)?;
+    let start_ms = check_start(start_ms, now_ms, state)?;
     if duration_ms < settings.interval_ms {
         return Err(MaintenanceError::TooShort { min_ms: settings.interval_ms });
     }

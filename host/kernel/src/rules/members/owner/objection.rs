@@ -5,8 +5,8 @@ use crate::model::members::owner::OwnerData;
 use crate::model::members::{Contested, Member, Objection, ObjectionAnswer, ObjectionError, OwnerChange};
 use crate::rules::access::texts::check_public_reason;
 use crate::{
-    ChangeSubject, ClusterEvent, Decision, Effects, Feature, FeatureLevel, Meta, NodeId, Rejection, Reply, RoundId,
-    Standing, State,
+    ChangeSubject, ClusterEvent, Decision, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, RoundId, Standing,
+    State,
 };
 
 crate::named_enum! {
@@ -53,7 +53,7 @@ impl Member {
         owner.flat_map(|owner| owner.earlier_objections.iter().flatten().chain(&owner.objection))
     }
 
-    const fn is_restricted(&self) -> bool {
+    fn is_restricted(&self) -> bool {
         matches!(self.hot.standing, Standing::Suspended | Standing::Banned | Standing::Probation)
     }
 
@@ -73,20 +73,20 @@ impl Member {
     }
 
     /// Whether the cluster would take an objection of the member's owner now.
-    pub fn may_object(&self, meta: &Meta) -> bool {
-        let is_possible = meta.level.has(Feature::OwnerRequests) && self.retirement().is_none();
-        is_possible && self.new_objection("any reason", meta, meta.stamp_ms).is_ok()
+    pub fn may_object(&self, state: &State) -> bool {
+        let is_possible = state.settings.level.has(Feature::OwnerRequests) && self.retirement().is_none();
+        is_possible && self.new_objection("any reason", state, state.clock.stamp_ms).is_ok()
     }
 
     /// Checks a new objection. A ban is often over before its owner learns of it, so a past one counts too.
-    pub(super) fn new_objection(&self, reason: &str, meta: &Meta, now_ms: u64) -> Result<Objection, Rejection> {
-        check_reason(reason, meta.level)?;
+    pub(super) fn new_objection(&self, reason: &str, state: &State, now_ms: u64) -> Result<Objection, Rejection> {
+        check_reason(reason, state.settings.level)?;
         if !self.is_restricted() && self.hot.excluded_at == RoundId(0) {
             return Err(Rejection::Objection(ObjectionError::NotExcluded));
         }
 
-        let ban_until = self.ban(meta.settled).map(|ban| ban.until);
-        let is_numbered = meta.level.has(Feature::NumberedObjections);
+        let ban_until = self.ban(state.rounds.settled).map(|ban| ban.until);
+        let is_numbered = state.settings.level.has(Feature::NumberedObjections);
         if let Some(last) = self.objection() {
             let is_new_decision = if is_numbered {
                 self.is_superseded(last)
@@ -114,7 +114,7 @@ impl Member {
             is_overridden: false,
         });
         let reason = reason.into();
-        Ok(Objection { time_ms: now_ms, round: meta.settled, ban_until, reason, answer: None, contested })
+        Ok(Objection { time_ms: now_ms, round: state.rounds.settled, ban_until, reason, answer: None, contested })
     }
 
     /// The objection that an answer is for: the one with `number`, or else the oldest open one. It has an answer
@@ -149,7 +149,7 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        check_reason(reason, self.meta.level)?;
+        check_reason(reason, self.settings.level)?;
         let is_numbered = self.has(Feature::NumberedObjections);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         let answer = ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() };
@@ -166,7 +166,6 @@ impl State {
         let answered = Box::new(Objection { answer: Some(answer), ..objection.clone() });
         let stored = member.profile.owner.iter_mut().flat_map(|owner| owner.objections_mut());
         stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
-        effects.store_profile(node, member);
 
         let subject = ChangeSubject::Objection(node);
         Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().name().into(), effects);
@@ -191,16 +190,15 @@ impl State {
         } else {
             // The decision is over. It no longer counts against the member, and cannot be contested again.
             member.hot.excluded_at = RoundId(0);
-            effects.store_hot(member.profile.number);
         }
-        self.forget_last_ban(node, effects);
+        self.forget_last_ban(node);
         Ok(reply)
     }
 }
 
 fn check_reason(reason: &str, level: FeatureLevel) -> Result<(), Rejection> {
     if reason.trim().is_empty() {
-        return Err(Rejection::Malformed { what: "the reason is empty: write a sentence".into() });
+        return Err(Rejection::malformed("the reason is empty: write a sentence"));
     }
     check_public_reason(reason, OBJECTION_CHARS, level)
 }

@@ -9,7 +9,7 @@ use crate::model::policies::interface::flag;
 use crate::observe::rounds::guard;
 use crate::rules::rounds::calls::DecisionInputs;
 use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{Command, FeatureLevel, Leave, Meta, Operation, Settings, Standing, testing};
+use crate::{Command, FeatureLevel, Leave, Operation, Settings, Standing, testing};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
@@ -137,7 +137,9 @@ proptest! {
             let mut next = days;
             next[start..start + length].iter_mut().for_each(|day| *day += 1);
             let fits = !next.contains(&2) && next.windows(30).all(|period| period.iter().sum::<u8>() <= 7);
-            let planned = maintenance::plan(&windows, Some(start as u64 * DAY), length as u64 * DAY, 0, &Meta { settings: settings.clone(), ..Meta::default() });
+            let mut state = State::default();
+            state.settings.for_test().active = settings.clone();
+            let planned = maintenance::plan(&windows, Some(start as u64 * DAY), length as u64 * DAY, 0, &state);
             prop_assert_eq!(planned.is_ok(), fits);
             if let Ok(window) = planned {
                 maintenance::insert(&mut windows, window, 0);
@@ -207,7 +209,7 @@ fn a_member_can_retire_before_its_first_round() {
     let mut world = World::create(Settings::default(), &[]);
     join(&mut world).unwrap();
     ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
-    assert_eq!(world.state.meta.joins, 0, "it does not enter the queue after all");
+    assert_eq!(world.state.members.joins, 0, "it does not enter the queue after all");
 }
 
 #[test]

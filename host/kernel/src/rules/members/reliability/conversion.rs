@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::State;
 use crate::model::members::Calendar;
 use crate::model::members::reliability::{DAY_HOURS, HOUR_MS, Tally};
-use crate::{Effects, RowWrite, State};
 
 /// The length of each of the `rounds` in a period, for rounds whose length was not stored. It is the interval at the
 /// upgrade. But rounds may have been shorter before, and must not outweigh their period.
@@ -25,8 +25,8 @@ fn weigh_periods(periods: &mut [u32], period_ms: u64, interval_ms: u64) -> Vec<u
 }
 
 impl State {
-    pub(super) fn weigh_earlier_rounds(&mut self, calendar: &mut Calendar, effects: &mut Effects) {
-        let interval_ms = self.meta.settings.interval_ms;
+    pub(super) fn weigh_earlier_rounds(&mut self, calendar: &mut Calendar) {
+        let interval_ms = self.settings.active.interval_ms;
 
         let length_ms = assumed_length_ms(calendar.weight.into(), HOUR_MS, interval_ms);
         calendar.weight = calendar.weight.saturating_mul(length_ms);
@@ -34,14 +34,13 @@ impl State {
             let Some(tally) = &mut member.hot.tally else { continue };
             let [since, up, down] = [tally.since, tally.up, tally.down].map(|rounds| rounds.saturating_mul(length_ms));
             *tally = Tally { since, up, down, ..*tally };
-            effects.store_hot(member.profile.summary().number);
         }
 
         let in_hours = weigh_periods(&mut calendar.hours, HOUR_MS, interval_ms);
         let in_days = weigh_periods(&mut calendar.days, DAY_HOURS * HOUR_MS, interval_ms);
-        for (block, rows) in &mut self.pasts {
-            Arc::make_mut(rows).iter_mut().for_each(|(_, past)| past.weigh(&in_hours, &in_days));
-            effects.writes.push(RowWrite::Pasts(*block, Some(Arc::clone(rows))));
-        }
+        self.members.pasts_mut().update(
+            |_| true,
+            |rows| Arc::make_mut(rows).iter_mut().for_each(|(_, past)| past.weigh(&in_hours, &in_days)),
+        );
     }
 }

@@ -36,21 +36,21 @@ impl State {
     /// A member's past; `None` until the end of the hour in which it was first observed.
     pub fn past(&self, member: &Member) -> Option<&Past> {
         let number = member.profile.number;
-        let block = self.pasts.get(&(number.0 / BLOCK_MEMBERS))?;
+        let block = self.members.pasts.get(&(number.0 / BLOCK_MEMBERS))?;
         let at = block.binary_search_by_key(&number, |(number, _)| *number).ok()?;
         block.get(at).map(|(_, past)| past)
     }
 
     /// The starts of the periods of [`State::uptimes`], ms since 1970; `None` before the first round is counted.
     pub fn uptime_starts_ms(&self) -> Option<[u64; 3]> {
-        let calendar = self.meta.calendar.as_ref()?;
+        let calendar = self.members.calendar.as_ref()?;
         let hours = [1, DAY_HOURS, MONTH_DAYS * DAY_HOURS + calendar.hours_today() as u64];
         Some(hours.map(|hours| calendar.hour.saturating_sub(hours).saturating_mul(HOUR_MS).max(calendar.start_ms)))
     }
 
     /// A member's uptimes, up to the last settled round.
     pub fn uptimes(&self, member: &Member) -> [Uptime; 3] {
-        let Some(calendar) = &self.meta.calendar else { return Default::default() };
+        let Some(calendar) = &self.members.calendar else { return Default::default() };
         let Some(tally) = member.hot.tally else { return Default::default() };
         let (current, _) = tally.total(calendar.weight);
         self.past(member).map(|past| past.uptimes(calendar)).unwrap_or_default().map(|past| past.plus(current))
@@ -58,8 +58,8 @@ impl State {
 
     /// The number of rounds of the present length that have this weight. It is rounded up, so that no miss disappears.
     pub fn rounds_of_weight(&self, weight: u32) -> u32 {
-        let is_in_ms = self.meta.calendar.as_ref().is_some_and(|calendar| calendar.weighed_since.is_some());
-        if is_in_ms { u64::from(weight).div_ceil(self.meta.settings.interval_ms.max(1)) as u32 } else { weight }
+        let is_in_ms = self.members.calendar.as_ref().is_some_and(|calendar| calendar.weighed_since.is_some());
+        if is_in_ms { u64::from(weight).div_ceil(self.settings.active.interval_ms.max(1)) as u32 } else { weight }
     }
 
     /// The median uptimes of the members in the queue, in millionths; `None` if no member has one.
@@ -80,7 +80,7 @@ impl State {
 
     /// Number of hours that the cluster must still observe before it makes forecasts.
     pub fn hours_until_forecasts(&self) -> u32 {
-        WEEK_HOURS.saturating_sub(self.meta.calendar.as_ref().map_or(0, |calendar| calendar.observed_hours))
+        WEEK_HOURS.saturating_sub(self.members.calendar.as_ref().map_or(0, |calendar| calendar.observed_hours))
     }
 
     /// The chances that a member goes down soon.
@@ -93,7 +93,7 @@ impl State {
         }
 
         let past = self.past(member).filter(|past| past.rate.hours > 0).ok_or(NoForecast::New)?;
-        let [hour, six_hours, day] = past.rate.chances(Prior::of(&self.meta.settings));
+        let [hour, six_hours, day] = past.rate.chances(Prior::of(&self.settings.active));
         Ok(Chances { hour, six_hours, day })
     }
 }

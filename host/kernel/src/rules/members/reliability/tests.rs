@@ -115,8 +115,8 @@ fn compare(world: &World, rounds: &[(u64, Presence)]) {
 fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
     let mut world = cluster();
     world.operate("", Operation::Ban { node: node("A"), rounds: 5 }).reply.unwrap();
-    let last_excused = member(&world, "A").hot.until.plus(world.state.meta.settings.grace_rounds);
-    while world.state.meta.settled < last_excused {
+    let last_excused = member(&world, "A").hot.until.plus(world.state.settings.active.grace_rounds);
+    while world.state.rounds.settled < last_excused {
         world.settle(&down(&[]));
     }
     assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 10_000, down: 0 }; 3]);
@@ -127,15 +127,15 @@ fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
 
     world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
     settle_next_hour(&mut world, &down(&[]));
-    let hours: Vec<_> = world.state.pasts[&0].iter().map(|(_, past)| past.hourly_presence().count()).collect();
+    let hours: Vec<_> = world.state.members.pasts[&0].iter().map(|(_, past)| past.hourly_presence().count()).collect();
     assert_eq!(hours, [2, 2], "only the past of A is dropped");
 }
 
 /// Settles rounds that fill this time.
 fn run_for(world: &mut World, ms: u64, round: &SimulatedRound) {
-    let interval_ms = world.state.meta.settings.interval_ms;
+    let interval_ms = world.state.settings.active.interval_ms;
     for _ in 0..ms / interval_ms {
-        world.now_ms = world.state.meta.settled_ms + interval_ms;
+        world.now_ms = world.state.rounds.settled_ms + interval_ms;
         world.settle(round);
     }
 }
@@ -210,7 +210,7 @@ fn nothing_is_counted_below_level_3() {
     let mut world = cluster_at(FeatureLevel::TWO);
     settle_next_hour(&mut world, &down(&["A"]));
     settle_next_hour(&mut world, &down(&["A"]));
-    assert!(world.state.meta.calendar.is_none() && world.state.pasts.is_empty());
+    assert!(world.state.members.calendar.is_none() && world.state.members.pasts.is_empty());
     assert_eq!(member(&world, "A").hot.tally, None);
 }
 
@@ -221,7 +221,7 @@ fn the_stored_encoding_of_level_3_does_not_change() {
         settle_next_hour(&mut world, &down(&["A", "B"]));
         world.settle(&down(&["A"]));
     }
-    let rows = (&*world.state.pasts[&0], &world.state.meta.calendar, member(&world, "B").hot.tally);
+    let rows = (&*world.state.members.pasts[&0], &world.state.members.calendar, member(&world, "B").hot.tally);
     let digest = crate::Digest::of(&minicbor::to_vec(rows).unwrap()).to_string();
     assert_eq!(&digest[7..23], "f314fd9510be949d");
 }

@@ -6,8 +6,8 @@
 use crate::base::limits::{COMPENSATION_KEYS, META_COMPENSATION_KEYS};
 use crate::model::access::Attachment;
 use crate::model::points::PaidKey;
-use crate::rules::access::attachments::PAID_KEYS;
-use crate::{Digest, Effects, Feature, RoundId, State};
+use crate::state::attachments::PAID_KEYS;
+use crate::{Digest, Feature, RoundId, State};
 
 /// Bytes of a key that are stored. A new key matches a full list by chance once in 2^52 times, and is then refused.
 const STORED_BYTES: usize = 8;
@@ -28,7 +28,7 @@ fn dropped_through(keys: &[PaidKey], limit: usize) -> Option<RoundId> {
 
 impl State {
     pub(crate) fn paid_keys(&self) -> impl Iterator<Item = &PaidKey> {
-        self.meta.compensated.0.iter().chain(self.attached_keys())
+        self.ledger.compensated.0.iter().chain(self.attached_keys())
     }
 
     pub(crate) fn find_paid_key(&self, key: Digest) -> Option<&PaidKey> {
@@ -42,16 +42,13 @@ impl State {
             return None;
         }
 
-        let in_meta = dropped_through(&self.meta.compensated.0, META_COMPENSATION_KEYS);
+        let in_meta = dropped_through(&self.ledger.compensated.0, META_COMPENSATION_KEYS);
         in_meta.max(dropped_through(self.attached_keys(), COMPENSATION_KEYS))
     }
 
-    pub(crate) fn add_paid_key(&mut self, paid: PaidKey, effects: &mut Effects) {
+    pub(crate) fn add_paid_key(&mut self, paid: PaidKey) {
         if !self.has(Feature::LongTermLimits) {
-            let keys = &mut self.meta.compensated.0;
-            keys.push(paid);
-            keys.drain(..keys.len().saturating_sub(META_COMPENSATION_KEYS));
-            return;
+            return self.ledger.note_early_key(paid);
         }
 
         // A restore repeats the numbers of rounds, so the latest key need not have the highest one.
@@ -60,7 +57,7 @@ impl State {
         keys.insert(position, PaidKey { key: shorten(paid.key), ..paid });
         keys.drain(..keys.len().saturating_sub(COMPENSATION_KEYS));
 
-        self.attach_at(PAID_KEYS, Attachment::PaidKeys(keys), effects);
+        self.attachments.attach(PAID_KEYS, Attachment::PaidKeys(keys));
     }
 
     fn attached_keys(&self) -> &[PaidKey] {
@@ -103,7 +100,7 @@ mod tests {
         }
 
         assert_eq!(pay(&mut world, 0, 1), Err(Rejection::PaidBefore { round: RoundId(1), now_ms: world.now_ms }));
-        assert!(world.state.meta.compensated.0.is_empty());
+        assert!(world.state.ledger.compensated.0.is_empty());
     }
 
     #[test]

@@ -4,8 +4,8 @@ use crate::base::limits;
 use crate::model::access::Attachment;
 use crate::model::points::PaidLine;
 use crate::model::points::compensate::shorten;
-use crate::rules::access::attachments::PAID_LINES;
-use crate::{Compensation, Effects, Feature, FeatureLevel, NodeId, Points, Rejection, RoundId, State};
+use crate::state::attachments::PAID_LINES;
+use crate::{Compensation, Feature, FeatureLevel, NodeId, Points, Rejection, RoundId, State};
 
 impl State {
     pub(crate) fn paid_lines(&self) -> &[PaidLine] {
@@ -45,26 +45,26 @@ impl State {
     pub(super) fn possibly_paid_through(&self) -> Option<RoundId> {
         let all = self.paid_lines();
         let dropped_through = all.first().filter(|_| all.len() >= limits::PAID_LINES).map(|oldest| oldest.round);
-        dropped_through.max(self.meta.unknown_lines_through)
+        dropped_through.max(self.ledger.unknown_lines_through)
     }
 
     /// Notes which lines an earlier feature level may have paid. No line can be paid before its round.
     pub(crate) fn begin_paid_lines(&mut self, level_before: FeatureLevel) {
         if self.has(Feature::PaidLines) && !level_before.has(Feature::PaidLines) {
-            self.meta.unknown_lines_through = self.last_round_with_paid_key();
+            self.ledger.note_unknown_lines(self.last_round_with_paid_key());
         }
     }
 
     /// Lines up to this round may have been paid without being stored.
     pub(crate) fn unknown_lines_through(&self) -> Option<RoundId> {
-        if self.has(Feature::PaidLines) { self.meta.unknown_lines_through } else { self.last_round_with_paid_key() }
+        if self.has(Feature::PaidLines) { self.ledger.unknown_lines_through } else { self.last_round_with_paid_key() }
     }
 
     fn last_round_with_paid_key(&self) -> Option<RoundId> {
         self.paid_keys().map(|paid| paid.round).max()
     }
 
-    pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>, effects: &mut Effects) {
+    pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>) {
         if !self.has(Feature::PaidLines) {
             return;
         }
@@ -74,7 +74,7 @@ impl State {
         all.sort();
         all.dedup();
         all.drain(..all.len().saturating_sub(limits::PAID_LINES));
-        self.attach_at(PAID_LINES, Attachment::PaidLines(all), effects);
+        self.attachments.attach(PAID_LINES, Attachment::PaidLines(all));
     }
 }
 

@@ -73,7 +73,7 @@ impl<'a> RefundSearch<'a> {
     }
 
     fn paid_for(&self, number: MemberNumber, round: RoundId) -> Option<Points> {
-        self.state.paid_for(*self.state.numbers.get(&number)?, round).reduce(Points::plus)
+        self.state.paid_for(*self.state.members.numbers.get(&number)?, round).reduce(Points::plus)
     }
 
     fn add_deduction(&mut self, number: MemberNumber, round: RoundId, taken: Points, paid: Option<Points>) {
@@ -104,7 +104,7 @@ impl<'a> RefundSearch<'a> {
 
         let mut refunds = Refunds { compensated: self.compensated, ..Refunds::default() };
         for (number, sums) in (0..).zip(self.members).filter(|(_, sums)| sums.open > Points::ZERO) {
-            match self.state.numbers.get(&MemberNumber(number)) {
+            match self.state.members.numbers.get(&MemberNumber(number)) {
                 Some(node) => refunds.lines.push(Refund { round: sums.round, node: *node, points: sums.open }),
                 None => refunds.of_removed_members = refunds.of_removed_members.plus(sums.open),
             }

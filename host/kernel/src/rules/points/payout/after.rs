@@ -24,7 +24,7 @@ impl State {
             None => return Err(PayoutError::AfterUnknown(after.into())),
         };
 
-        let later = self.payouts.values().filter(|payout| payout.number > known);
+        let later = self.ledger.payouts.values().filter(|payout| payout.number > known);
         match later.clone().count() as u32 {
             0 => Ok(()),
             count => {
@@ -40,7 +40,7 @@ impl State {
         }
         if request.name.eq_ignore_ascii_case(NO_PAYOUT) {
             let what = format!("the name: `{NO_PAYOUT}` stands for no payout; choose another one, such as `2027-01`");
-            return Err(Rejection::Malformed { what });
+            return Err(Rejection::malformed(what));
         }
 
         let after = request.after.as_deref().ok_or(Rejection::Payout(PayoutError::AfterMissing))?;
@@ -50,7 +50,7 @@ impl State {
     /// The request of a payer whose books agree with this state. That skips the check, so it is only for closes that nobody
     /// pays, such as previews and simulations.
     pub fn assume_same_books(&self, request: PayoutRequest) -> PayoutRequest {
-        let last = self.payouts.values().next_back().map_or(NO_PAYOUT, |payout| &payout.name);
+        let last = self.ledger.payouts.values().next_back().map_or(NO_PAYOUT, |payout| &payout.name);
         PayoutRequest { after: self.has(Feature::SafeDefaults).then(|| last.into()), ..request }
     }
 }

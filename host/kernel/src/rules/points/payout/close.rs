@@ -10,7 +10,7 @@ use crate::model::members::Member;
 use crate::model::points::{Account, CutOff, Payout, PayoutAddress, PayoutError, PayoutRequest, PayoutRow, Share};
 use crate::{
     ChangeSubject, ClusterEvent, Decision, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, Mode, NodeId,
-    Points, Rejection, Reply, RowWrite, State,
+    Points, Rejection, Reply, State,
 };
 
 /// What closing a payout would do.
@@ -75,8 +75,8 @@ impl State {
         }
 
         let mut hasher = Hasher::default();
-        hasher.update((self.payouts.len() as u64).to_be_bytes());
-        hasher.update(self.meta.last_credit.map_or(0, |index| index.0).to_be_bytes());
+        hasher.update((self.ledger.payouts.len() as u64).to_be_bytes());
+        hasher.update(self.ledger.last_credit.map_or(0, |index| index.0).to_be_bytes());
         for (node, member, _) in self.payable(until) {
             if let Some(address) = self.accepted_address(member).filter(|_| self.check_key(node).is_ok()) {
                 hasher.update(member.profile.summary().number.0.to_be_bytes());
@@ -90,19 +90,19 @@ impl State {
     fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
         self.check_hold().map_err(Rejection::Payout)?;
         self.require_after(request)?;
-        if self.payouts.len() >= PAYOUTS {
+        if self.ledger.payouts.len() >= PAYOUTS {
             return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
         }
 
         let until = request.until.as_ref();
-        let now_ms = self.meta.stamp_ms;
+        let now_ms = self.clock.stamp_ms;
         if until.is_some_and(|until| until.limits.len() as u64 > MEMBERS) {
             return Err(Rejection::OutOfBounds { what: "members".into(), min: 0, max: MEMBERS });
         }
         if until.is_some_and(|until| until.time_ms > now_ms) {
             return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms }));
         }
-        if until.is_some_and(|until| until.payouts as usize != self.payouts.len()) {
+        if until.is_some_and(|until| until.payouts as usize != self.ledger.payouts.len()) {
             return Err(Rejection::Payout(PayoutError::Changed));
         }
         Ok(())
@@ -171,11 +171,11 @@ impl State {
         }
 
         let payout = Payout {
-            number: self.payouts.len() as u32 + 1,
+            number: self.ledger.payouts.len() as u32 + 1,
             name: request.name.clone(),
             index: LogIndex(0),
-            round: self.meta.settled,
-            time_ms: self.meta.stamp_ms,
+            round: self.rounds.settled,
+            time_ms: self.clock.stamp_ms,
             minimum,
             paid,
             without_address,
@@ -214,25 +214,19 @@ impl State {
 
     /// Takes the points of each row that is not returned from its member, which must have them, and stores the payout.
     pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, effects: &mut Effects) {
-        let level = self.meta.level;
+        let level = self.settings.level;
         for (_, row) in rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position)) {
             let node = self.latest_key(&row.node);
             let Some(member) = self.members.get_mut(&node) else { continue };
-            if member.store_claimed(level) {
-                effects.store_profile(node, member);
-            }
-
-            member.hot.earned = member.hot.earned.minus(row.points);
-            member.hot.claimed = member.hot.claimed.plus(row.points);
-            effects.store_hot(member.profile.summary().number);
+            member.store_claimed(level);
+            self.ledger.pay_out(&mut member.hot, row.points);
 
             let from = Account::Earned(node);
-            let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.meta.stamp_ms);
+            let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.clock.stamp_ms);
             effects.add_line(LedgerLine { reason: payout.name.clone(), ..line });
         }
 
-        let rows = RowWrite::PayoutRows(payout.number, Arc::from(rows));
-        effects.writes.extend([RowWrite::Payout(Box::new(payout.clone())), rows]);
-        self.payouts.insert(payout.number, payout);
+        effects.add_payout_rows(payout.number, Arc::from(rows));
+        self.ledger.book_payout(payout);
     }
 }

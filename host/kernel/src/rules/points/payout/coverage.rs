@@ -22,8 +22,8 @@ impl State {
     pub fn payout_candidates(&self, from_ms: u64, to_ms: u64) -> Vec<Candidate> {
         let mut found = Vec::new();
         let mut paid_until_ms = 0;
-        for payout in self.payouts.values() {
-            let ordered_ms = |time_ms| self.meta.ordered_ms(payout.index, time_ms);
+        for payout in self.ledger.payouts.values() {
+            let ordered_ms = |time_ms| self.clock.ordered_ms(payout.index, time_ms);
             let closed_ms = ordered_ms(payout.time_ms);
             let end_ms = ordered_ms(payout.end_ms());
             if closed_ms >= from_ms {

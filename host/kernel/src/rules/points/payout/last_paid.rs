@@ -28,7 +28,7 @@ pub struct Search {
 impl Search {
     /// Prepares the search for the members of `rows`; `None` if no earlier payout has rows.
     pub fn new(state: &State, rows: &[PayoutRow]) -> Option<Self> {
-        let newest_first = || state.payouts.values().rev();
+        let newest_first = || state.ledger.payouts.values().rev();
         let mut payouts: Vec<_> = newest_first().filter(|payout| payout.has_paid()).cloned().collect();
         let accepts_returned = payouts.is_empty();
         if accepts_returned {

@@ -20,7 +20,7 @@ impl State {
                 && payout.until_ms == terms.until.as_ref().map(|until| until.time_ms)
         };
 
-        let open = self.change_requests(self.meta.stamp_ms).filter(|_| self.approves_payouts());
+        let open = self.change_requests(self.clock.stamp_ms).filter(|_| self.approves_payouts());
         let mut closes =
             open.filter_map(|request| self.shown_payout(request).map(|(payout, rows)| (request, payout, rows)));
         closes.find(|(_, payout, _)| has_terms(payout) && self.is_next_payout(payout))
@@ -32,14 +32,14 @@ impl State {
 
     /// Whether no payout was closed since this one was planned. Another one may have paid the same period.
     pub(crate) fn is_next_payout(&self, payout: &Payout) -> bool {
-        payout.number as usize == self.payouts.len() + 1
+        payout.number as usize == self.ledger.payouts.len() + 1
     }
 
     /// The payout that a request would close now.
     pub fn without_changed_rows(&self, shown: &Payout, rows: &[PayoutRow]) -> Payout {
         let mut payout = Payout {
-            round: self.meta.settled,
-            time_ms: self.meta.stamp_ms,
+            round: self.rounds.settled,
+            time_ms: self.clock.stamp_ms,
             // The points that were earned since the request are not in its rows.
             until_ms: Some(shown.end_ms()),
             ..shown.clone()

@@ -11,8 +11,7 @@ use crate::model::members::owner::OwnerData;
 use crate::model::members::{OwnerKey, Retirement};
 use crate::model::points::{Account, Payout, PayoutAddress, PayoutError, PayoutRow, Share};
 use crate::{
-    ChangeSubject, Decision, Effects, Feature, Ip, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite,
-    State,
+    ChangeSubject, Decision, Effects, Feature, Ip, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, State,
 };
 
 impl Payout {
@@ -66,7 +65,7 @@ impl State {
             return Err(Rejection::Payout(PayoutError::WrongRows));
         }
 
-        let limit = self.meta.settings.known_members();
+        let limit = self.settings.active.known_members();
         if !removed.is_empty() && (self.members.len() + removed.len()) as u64 > limit {
             let what = format!("the table of members, which must take the removed ones again: at most {limit}");
             return Err(Rejection::Full { what });
@@ -96,7 +95,7 @@ impl State {
             return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned });
         }
 
-        let after = after.or(self.has(Feature::ReturnOrder).then_some(self.payouts.len() as u32));
+        let after = after.or(self.has(Feature::ReturnOrder).then_some(self.ledger.payouts.len() as u32));
         for (position, row) in rows {
             if !payout.is_returned(*position as usize) {
                 payout.mark_returned(*position as usize, row.points, after);
@@ -104,40 +103,34 @@ impl State {
             }
         }
 
-        self.meta.last_credit = Some(effects.index);
-        self.payouts.insert(payout.number, payout.clone());
-        effects.writes.push(RowWrite::Payout(Box::new(payout.clone())));
+        self.ledger.note_credit(Some(effects.index));
+        self.ledger.book_payout(payout.clone());
         decision.log_change(ChangeSubject::PayoutReturn(payout.name.clone()), String::new(), share.describe(), effects);
         Ok(Reply::Payout { payout: Box::new(payout), is_new: true, returned })
     }
 
     fn return_row(&mut self, payout: &Payout, row: &PayoutRow, effects: &mut Effects) {
         let node = self.latest_key(&row.node);
-        let level = self.meta.level;
+        let level = self.settings.level;
         if !self.members.contains_key(&node) {
-            self.recreate_member(node, row, effects);
+            self.recreate_member(node, row);
         }
 
         let Some(member) = self.members.get_mut(&node) else { return };
-        member.hot.earned = member.hot.earned.plus(row.points);
         // The totals of a member that was removed since the payout began at zero again.
-        if member.profile.joined <= payout.round {
-            member.hot.claimed = member.hot.claimed.minus(row.points).max(Points::ZERO);
-        }
-        if member.store_claimed(level) {
-            effects.store_profile(node, member);
-        }
-        effects.store_hot(member.profile.number);
+        let was_paid = member.profile.joined <= payout.round;
+        self.ledger.take_back_payment(&mut member.hot, row.points, was_paid);
+        member.store_claimed(level);
 
         let to = Account::Earned(node);
-        let line = self.ledger_line(LineKind::PayoutReturn, Account::Paid, to, row.points, self.meta.stamp_ms);
+        let line = self.ledger_line(LineKind::PayoutReturn, Account::Paid, to, row.points, self.clock.stamp_ms);
         effects.add_line(LedgerLine { reason: payout.name.clone(), ..line });
     }
 
     /// Makes a removed key a member that has just left, with the last known owner and address.
-    fn recreate_member(&mut self, node: NodeId, row: &PayoutRow, effects: &mut Effects) {
+    fn recreate_member(&mut self, node: NodeId, row: &PayoutRow) {
         self.add_absent_member(node, row.name.clone(), Ip::V4([0; 4]));
-        let retired_ms = self.wallets.get(&node).and_then(|wallet| wallet.retired_ms);
+        let retired_ms = self.ledger.wallets.get(&node).and_then(|wallet| wallet.retired_ms);
         let Some(member) = self.members.get_mut(&node) else { return };
         member.profile.owner = Some(Box::new(OwnerData {
             key: row.owner.map(OwnerKey::new),
@@ -147,9 +140,6 @@ impl State {
         }));
 
         // Those at the removal are newer than those of the row.
-        self.restore_owner(node, effects);
-        if let Some(member) = self.members.get(&node) {
-            effects.store_profile(node, member);
-        }
+        self.restore_owner(node);
     }
 }

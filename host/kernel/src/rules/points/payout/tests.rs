@@ -230,5 +230,5 @@ fn at_level_5_an_absent_member_does_not_wait_for_a_payout_for_ever() {
         hours += 1;
     }
     assert_eq!(hours / 24, PAYOUT_WAIT_DAYS);
-    assert!(world.state.wallets[&node("A")].balance > Points::ZERO);
+    assert!(world.state.ledger.wallets[&node("A")].balance > Points::ZERO);
 }

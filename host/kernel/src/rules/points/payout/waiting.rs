@@ -26,8 +26,8 @@ impl State {
     /// The earlier payouts with a price whose points wait for the next payout, each with those points. They are what the
     /// last payout has left, and what was returned since.
     pub fn waiting_since(&self) -> impl Iterator<Item = (&Payout, &Price, Points)> {
-        let last = self.payouts.len() as u32;
-        self.payouts.values().filter_map(move |payout| {
+        let last = self.ledger.payouts.len() as u32;
+        self.ledger.payouts.values().filter_map(move |payout| {
             let points = if payout.number == last {
                 payout.waiting_points()
             } else if payout.returned_after() == Some(last) {

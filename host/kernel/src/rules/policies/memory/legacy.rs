@@ -8,21 +8,20 @@ use super::move_memory::STRIKES_BYTES;
 use crate::model::policies::memory::layout::{Fit, FitKind};
 use crate::model::policies::memory::legacy::OnlySavedRow;
 use crate::model::policies::{Memory, MemoryPlace, MemorySchema, ScheduledActivation, Slot, SlotState};
-use crate::{Digest, Effects, Feature, FeatureLevel, RoundId, RowWrite, State};
+use crate::{Digest, Feature, FeatureLevel, RoundId, State};
 
 pub(crate) mod one_saved;
 
 impl State {
     /// Notes the schema of each saved memory. Call this when the feature level has risen from `from`.
-    pub(crate) fn upgrade_memory(&mut self, from: FeatureLevel, effects: &mut Effects) {
+    pub(crate) fn upgrade_memory(&mut self, from: FeatureLevel) {
         if from.has(Feature::MemoryBySchema) || !self.has(Feature::MemoryBySchema) {
             return;
         }
         for slot in Slot::ALL {
             if let Some(saved) = self.memory_of_previous(slot) {
-                let row = &mut self.slot_mut(slot).row;
+                let row = self.policies.row_mut(slot);
                 row.only_saved = Some(OnlySavedRow { schema: saved.layout.newest, saved_ms: None });
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
         }
     }
@@ -56,20 +55,20 @@ impl State {
         self.members.values().filter(|member| member.hot.strikes > 0).count() as u64
     }
 
-    pub(crate) fn legacy_move_memory(&mut self, slot: Slot, scheduled: ScheduledActivation, effects: &mut Effects) {
+    pub(crate) fn legacy_move_memory(&mut self, slot: Slot, scheduled: ScheduledActivation) {
         let from = self.slot(slot).row.active;
         if from != scheduled.policy {
             let bytes = self.schema_of(scheduled.policy).map_or(0, |schema| schema.bytes as usize);
             let restores = self.restores_memory(slot, scheduled.policy, bytes);
 
             if self.would_inherit(slot, scheduled.policy) {
-                self.slot_mut(slot).saved.clear();
+                self.policies.slot_mut(slot).saved.clear();
             } else if slot == Slot::Ban && self.has(Feature::StrikesPerPolicy) {
                 let outgoing = if from.is_some() { self.memory_with_strikes(slot) } else { Memory::default() };
-                let saved = self.slot_mut(slot).replace_only_saved(outgoing);
-                self.load_memory(slot, &if restores { saved } else { Memory::default() }, bytes, bytes, effects);
+                let saved = self.policies.slot_mut(slot).replace_only_saved(outgoing);
+                self.load_memory(slot, &if restores { saved } else { Memory::default() }, bytes, bytes);
             } else {
-                let state = self.slot_mut(slot);
+                let state = self.policies.slot_mut(slot);
                 let next = if restores { state.only_saved() } else { Memory::new(bytes) };
                 let outgoing = core::mem::replace(&mut state.memory, next);
                 state.replace_only_saved(outgoing);
@@ -77,7 +76,7 @@ impl State {
         }
 
         if scheduled.is_rollback {
-            self.slot_mut(slot).saved.clear();
+            self.policies.slot_mut(slot).saved.clear();
         }
     }
 

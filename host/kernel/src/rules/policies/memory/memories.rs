@@ -2,9 +2,8 @@
 //!
 //! In the ban slot, the members' strikes are a part of each memory. A saved row ends with them.
 
-use crate::base::limits::BLOCK_MEMBERS;
-use crate::model::policies::{LastUpdate, Layout, MemoryPlace, MemorySchema, Slot, SlotRow, SlotState};
-use crate::{Effects, Feature, MemberNumber, RoundId, State};
+use crate::model::policies::{LastUpdate, Layout, MemorySchema, Slot, SlotRow};
+use crate::{Feature, RoundId, State};
 
 /// What the active policy has stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,30 +64,10 @@ impl SlotRow {
     }
 }
 
-impl SlotState {
-    /// Clears a member's whole row in one memory, including the fields that wait for another version.
-    pub(crate) fn clear_row(&mut self, slot: Slot, place: MemoryPlace, number: MemberNumber, effects: &mut Effects) {
-        let memory = if place == MemoryPlace::PRESENT { Some(&mut self.memory) } else { self.saved.get_mut(&place) };
-        let Some(memory) = memory else { return };
-        if !memory.clear(number) {
-            return;
-        }
-
-        let block = number.0 / BLOCK_MEMBERS;
-        memory.drop_if_zero(block);
-        self.drop_empty_memories();
-        effects.cleared_blocks.insert((slot, place, block));
-    }
-
-    pub(crate) fn places(&self) -> Vec<MemoryPlace> {
-        [MemoryPlace::PRESENT].into_iter().chain(self.saved.keys().copied()).collect()
-    }
-}
-
 impl State {
     pub fn memories(&self, slot: Slot) -> Memories {
         let state = self.slot(slot);
-        let age_ms = |update: LastUpdate| update.time_ms.map(|time_ms| self.meta.settled_ms.saturating_sub(time_ms));
+        let age_ms = |update: LastUpdate| update.time_ms.map(|time_ms| self.rounds.settled_ms.saturating_sub(time_ms));
 
         let members_with_strikes = match slot {
             Slot::Ban => self.members.values().filter(|member| member.hot.strikes > 0).count() as u64,
@@ -114,14 +93,6 @@ impl State {
 
     pub(crate) fn present_update(&self, slot: Slot) -> LastUpdate {
         let earlier = self.slot(slot).row.earlier_update();
-        earlier.unwrap_or(LastUpdate { round: self.meta.settled, time_ms: Some(self.meta.settled_ms) })
-    }
-
-    /// Clears a member's row in all memories of a slot.
-    pub(crate) fn clear_memories(&mut self, slot: Slot, number: MemberNumber, effects: &mut Effects) {
-        let state = self.slot_mut(slot);
-        for place in state.places() {
-            state.clear_row(slot, place, number, effects);
-        }
+        earlier.unwrap_or(LastUpdate { round: self.rounds.settled, time_ms: Some(self.rounds.settled_ms) })
     }
 }

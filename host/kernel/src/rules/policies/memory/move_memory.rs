@@ -1,10 +1,8 @@
 //! Moves the bytes of a slot's memories as a [`Handover`] says.
 
-use std::collections::BTreeSet;
-
 use super::handover::{Handover, Source};
-use crate::model::policies::{LastUpdate, Layout, Memory, MemoryPlace, PresentRow, SavedRow, Slot, SlotState};
-use crate::{Effects, RowWrite, State};
+use crate::State;
+use crate::model::policies::{LastUpdate, Layout, Memory, MemoryPlace, PresentRow, SavedRow, Slot};
 
 /// Size of the strikes at the end of each row of the ban slot's saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
@@ -18,9 +16,9 @@ struct Stored {
 
 impl State {
     /// Gives the next policy its memory, and saves the present one.
-    pub(crate) fn move_memory(&mut self, slot: Slot, handover: &Handover, effects: &mut Effects) {
+    pub(crate) fn move_memory(&mut self, slot: Slot, handover: &Handover) {
         let mut all = self.take_memories(slot, handover);
-        self.start_present_memory(slot, handover, &all, effects);
+        self.start_present_memory(slot, handover, &all);
 
         let is_deleted = |source: Source| handover.deleted.iter().any(|at| source == Source::Saved(*at));
         all.retain(|stored| handover.stays_saved(stored.source) && !is_deleted(stored.source));
@@ -33,7 +31,7 @@ impl State {
             stored.row.waiting_from = Some(fit.kept_bytes);
         }
 
-        let state = self.slot_mut(slot);
+        let state = self.policies.slot_mut(slot);
         state.row.only_saved = None;
         state.row.saved = None;
         for Stored { row, bytes, .. } in all {
@@ -56,7 +54,7 @@ impl State {
             all.push(Stored { source: Source::Present, row, bytes: self.memory_with_strikes(slot) });
         }
 
-        let mut saved = core::mem::take(&mut self.slot_mut(slot).saved);
+        let mut saved = core::mem::take(&mut self.policies.slot_mut(slot).saved);
         for (at, row) in saved_rows.into_iter().enumerate() {
             // Memory that is all zeros has only its row.
             let bytes = saved.remove(&row.place).unwrap_or_else(|| Memory::new(0));
@@ -65,24 +63,24 @@ impl State {
         all
     }
 
-    fn start_present_memory(&mut self, slot: Slot, handover: &Handover, all: &[Stored], effects: &mut Effects) {
+    fn start_present_memory(&mut self, slot: Slot, handover: &Handover, all: &[Stored]) {
         let find = |source: Source| all.iter().find(|stored| stored.source == source);
         let taken = handover.taken.as_ref().and_then(|(source, fit)| Some((find(*source)?, fit)));
         let Some((stored, fit)) = taken else {
             let layout = handover.incoming.clone().map(Layout::from);
             let bytes = layout.as_ref().map_or(0, Layout::bytes);
-            self.load_memory(slot, &Memory::default(), 0, bytes as usize, effects);
+            self.load_memory(slot, &Memory::default(), 0, bytes as usize);
             let earlier_update = Some(LastUpdate::default());
-            self.slot_mut(slot).row.present = layout.map(|layout| PresentRow { layout, earlier_update });
+            self.policies.row_mut(slot).present = layout.map(|layout| PresentRow { layout, earlier_update });
             return;
         };
 
         let waiting = handover.waiting_fields.and_then(|at| find(Source::Saved(at)));
         let layout = waiting.map_or(&fit.layout, |waiting| &waiting.row.layout).clone();
         let stored_bytes = stored.row.layout.bytes() as usize;
-        self.load_memory(slot, &stored.bytes, stored_bytes, fit.kept_bytes as usize, effects);
+        self.load_memory(slot, &stored.bytes, stored_bytes, fit.kept_bytes as usize);
 
-        let state = self.slot_mut(slot);
+        let state = self.policies.slot_mut(slot);
         state.memory = state.memory.followed_by(waiting.map(|waiting| &waiting.bytes), layout.bytes() as usize);
         state.row.present = Some(PresentRow { layout, earlier_update: Some(stored.row.updated) });
     }
@@ -107,17 +105,11 @@ impl State {
 
     /// Makes memory in the saved form the present one. Its rows have `source_bytes` before the strikes, and are cut or
     /// padded with zeros to `bytes`.
-    pub(crate) fn load_memory(
-        &mut self,
-        slot: Slot,
-        source: &Memory,
-        source_bytes: usize,
-        bytes: usize,
-        effects: &mut Effects,
-    ) {
+    pub(crate) fn load_memory(&mut self, slot: Slot, source: &Memory, source_bytes: usize, bytes: usize) {
         let mut memory = Memory::new(bytes);
         let mut row = Vec::new();
-        for member in self.members.values_mut() {
+        let mut all_strikes = Vec::with_capacity(self.members.len());
+        for member in self.members.values() {
             let number = member.profile.number;
             row.clear();
             source.read(number, &mut row);
@@ -127,36 +119,15 @@ impl State {
                 Some([low, high]) => u16::from_le_bytes([*low, *high]),
                 _ => 0,
             };
-            if slot == Slot::Ban && member.hot.strikes != strikes {
-                member.hot.strikes = strikes;
-                effects.store_hot(number);
-            }
+            all_strikes.push(strikes);
 
             row.truncate(source_bytes);
             row.resize(bytes, 0);
             memory.store(number, &row);
         }
-        self.slot_mut(slot).memory = memory;
-    }
-}
-
-impl SlotState {
-    /// Stores the blocks in which its memories differ from those of `before`.
-    pub(crate) fn write_changed_blocks(&self, slot: Slot, before: &Self, effects: &mut Effects) {
-        let none = Memory::default();
-        for place in before.places().into_iter().chain(self.places()).collect::<BTreeSet<_>>() {
-            let old = &before.memory_at(place).unwrap_or(&none).blocks;
-            let new = &self.memory_at(place).unwrap_or(&none).blocks;
-
-            let removed = old.keys().filter(|block| !new.contains_key(block)).map(|block| (*block, None));
-            let changed = new.iter().filter(|(block, bytes)| old.get(block) != Some(bytes));
-            let changed = changed.map(|(block, bytes)| (*block, Some(bytes.clone())));
-            effects.writes.extend(removed.chain(changed).map(|(block, bytes)| RowWrite::Memory {
-                slot,
-                place,
-                block,
-                bytes,
-            }));
+        self.policies.slot_mut(slot).memory = memory;
+        if slot == Slot::Ban {
+            self.members.replace_strikes(all_strikes);
         }
     }
 }

@@ -4,28 +4,27 @@ use super::handover::{IncomingMemory, Switch};
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::model::policies::{Memory, MemoryPlace, Slot};
 use crate::model::restore::{MemoryBlock, MemoryLayouts};
-use crate::{Effects, Feature, RowWrite, State};
+use crate::{Feature, State};
 
 impl State {
     /// Arranges the reward memories of this copy of the files for the policy of `now`. Returns the memory that it gets.
     pub(crate) fn return_to_policy_of(&mut self, now: &Self) -> IncomingMemory {
         // Nothing of the copy is stored.
-        let effects = &mut Effects::default();
-        let level_before = core::mem::replace(&mut self.meta.level, now.meta.level);
-        self.upgrade_memory(level_before, effects);
+        let level_before = self.settings.set_level(now.settings.level);
+        self.upgrade_memory(level_before);
 
         let policy = now.slot(Slot::Reward).row.active;
         if self.slot(Slot::Reward).row.active == policy {
             return IncomingMemory::TakenOver;
         }
 
-        let source = self.hand_over_memory(Slot::Reward, now.schema_of(policy), Switch::Rollback, effects);
-        self.slot_mut(Slot::Reward).row.active = policy;
+        let source = self.hand_over_memory(Slot::Reward, now.schema_of(policy), Switch::Rollback);
+        self.policies.row_mut(Slot::Reward).active = policy;
         source
     }
 
     /// Replaces the reward slot's memories with empty ones. Returns false if the active policy cannot use the present one.
-    pub(crate) fn recover_memory_layouts(&mut self, layouts: &MemoryLayouts, effects: &mut Effects) -> bool {
+    pub(crate) fn recover_memory_layouts(&mut self, layouts: &MemoryLayouts) -> bool {
         let slot = Slot::Reward;
         let schema = self.schema_of(self.slot(slot).row.active);
         let fits = match &layouts.present {
@@ -36,24 +35,19 @@ impl State {
             return false;
         }
 
-        let state = self.slot_mut(slot);
-        let present = (MemoryPlace::PRESENT, core::mem::take(&mut state.memory));
-        for (place, memory) in [present].into_iter().chain(core::mem::take(&mut state.saved)) {
-            effects.cleared_blocks.extend(memory.blocks.keys().map(|block| (slot, place, *block)));
-        }
-
-        state.memory.row_bytes = layouts.present.as_ref().map_or(0, |present| present.layout.bytes() as usize);
+        let state = self.policies.slot_mut(slot);
+        state.memory = Memory::new(layouts.present.as_ref().map_or(0, |present| present.layout.bytes() as usize));
+        state.saved.clear();
         // These memories have seen rounds of which the slot knows nothing, so the previous policy's one may be old.
         state.row.previous_has_decided = None;
         state.row.only_saved = None;
         state.row.present.clone_from(&layouts.present);
         state.row.saved = if layouts.saved.is_empty() { None } else { Some(layouts.saved.clone()) };
-        effects.writes.push(RowWrite::Slot(slot, state.row.clone().into()));
         true
     }
 
     /// Returns false unless the block fits the layout of its place.
-    pub(crate) fn recover_memory_block(&mut self, step: &MemoryBlock, effects: &mut Effects) -> bool {
+    pub(crate) fn recover_memory_block(&mut self, step: &MemoryBlock) -> bool {
         let slot = Slot::Reward;
         let MemoryBlock { place, block, bytes } = step.clone();
         let layout = if place == MemoryPlace::PRESENT {
@@ -71,13 +65,7 @@ impl State {
             return false;
         }
 
-        let state = self.slot_mut(slot);
-        let memory = match place {
-            MemoryPlace::PRESENT => &mut state.memory,
-            _ => state.saved.entry(place).or_insert_with(|| Memory::new(row_bytes)),
-        };
-        memory.blocks.insert(block, bytes.clone());
-        effects.writes.push(RowWrite::Memory { slot, place, block, bytes: Some(bytes) });
+        self.policies.recover_memory_block(slot, place, block, bytes);
         true
     }
 }

@@ -49,12 +49,12 @@ impl State {
         // A scheduled automatic rollback stays, and so does an operator's activation that replaces the policy in time.
         let row = &self.slot(slot).row;
         let is_replaced = row.scheduled.is_some_and(|it| it.is_rollback || it.round <= round.plus(NOTICE_ROUNDS));
-        if is_replaced || !row.has_failed_too_often(self.meta.settings.return_faults) {
+        if is_replaced || !row.has_failed_too_often(self.settings.active.return_faults) {
             return false;
         }
 
         let Some(obstacle) = self.rollback_obstacle(slot) else {
-            self.slot_mut(slot).row.faults.clear();
+            self.policies.row_mut(slot).faults.clear();
             return true;
         };
         if row.limiting_setting.is_none() {

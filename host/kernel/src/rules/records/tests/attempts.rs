@@ -22,7 +22,7 @@ fn waiting(level: FeatureLevel, validators: u8, batches: usize) -> World {
 }
 
 fn welcome(world: &World, validator: u8, reported: Option<&LostAttempts>) -> LostAttempts {
-    let validator = world.state.validators.get(&id(&key(validator))).unwrap();
+    let validator = world.state.records.validators.get(&id(&key(validator))).unwrap();
     LostAttempts::after_welcome(reported, world.state.lost_attempts(validator, reported))
 }
 
@@ -39,7 +39,7 @@ fn renewals(world: &World, connected: u8, lost: &LostAttempts) -> Vec<u64> {
 fn a_validator_abstains_from_exactly_the_attempts_before_each_loss() {
     let mut world = waiting(FeatureLevel::NEWEST, 3, 2);
     seal(&mut world, 2, &[0], &[1, 2, 3]).unwrap();
-    let model = Batch::clone(&world.state.batches[&1]);
+    let model = Batch::clone(&world.state.records.batches[&1]);
     let abstentions = |lost: &LostAttempts| {
         let attempts = [(1, 0), (1, 1), (1, 2), (2, 9), (3, 0)];
         attempts.map(|(number, attempt)| lost.contains(&Batch { number, attempt, ..model.clone() }))
@@ -103,7 +103,7 @@ fn open_batches_keep_their_policy_after_a_joint_activation() {
     }
 
     assert_eq!(world.state.slot(Slot::Signing).row.active, Some(new));
-    let of_batches: Vec<_> = world.state.batches.values().map(|batch| batch.policy).collect();
+    let of_batches: Vec<_> = world.state.records.batches.values().map(|batch| batch.policy).collect();
     assert_eq!(of_batches, [policy("sign"); 2]);
 }
 
@@ -126,7 +126,7 @@ fn a_renewal_keeps_the_policy_and_a_retry_moves_the_whole_backlog_to_the_active_
     assert_eq!(world.apply(Command::RenewAttempt(FIRST)).reply, Err(Rejection::UnknownBatch));
 
     assert_eq!(world.operate("", Operation::RetryBatches).reply, Ok(Reply::Changed { count: 11 }));
-    for (number, batch) in &world.state.batches {
+    for (number, batch) in &world.state.records.batches {
         assert_eq!((batch.attempt, batch.policy), (1, if *number == 1 { old } else { new }));
     }
 }

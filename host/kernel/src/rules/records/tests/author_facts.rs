@@ -33,14 +33,14 @@ fn set_owner(world: &mut World, member: u8, [old, new]: [u8; 2]) {
 
 /// Orders a batch with a body of three bytes for each author.
 fn facts<const N: usize>(world: &mut World, authors: [NodeId; N]) -> [AuthorFacts; N] {
-    let records = (world.state.meta.records.sequence..).zip(authors).map(|(nonce, author)| SubmittedRecord {
+    let records = (world.state.records.counters.sequence..).zip(authors).map(|(nonce, author)| SubmittedRecord {
         record: Record::new(author, format!("{nonce}\nabc").into_bytes(), None),
         forward: 0,
         expires_ms: world.now_ms + 600_000,
     });
     let records = records.collect();
     let OrderResult::At { batch, .. } = order(world, records)[0] else { panic!("the batch was refused") };
-    world.state.contents[&batch].authors.clone().unwrap().try_into().unwrap()
+    world.state.records.contents[&batch].authors.clone().unwrap().try_into().unwrap()
 }
 
 fn counts<const N: usize>(world: &mut World, authors: [u8; N]) -> [u64; N] {
@@ -76,7 +76,7 @@ fn members_and_owners_have_a_standing_until_their_membership_ends() {
     let stranger = (false, false, None);
     assert_eq!(roles(&mut world), [(true, false, good), (true, false, good), (false, true, good), stranger]);
 
-    let first = world.state.contents[&1].clone();
+    let first = world.state.records.contents[&1].clone();
     world.operate("spam", Operation::Ban { node: id(1), rounds: 9 }).reply.unwrap();
     world.operate("spam", Operation::Expel(id(3))).reply.unwrap();
     assert_eq!(roles(&mut world), [(true, false, banned), stranger, (false, true, good), stranger]);
@@ -85,7 +85,7 @@ fn members_and_owners_have_a_standing_until_their_membership_ends() {
     assert_eq!(roles(&mut world)[2], (false, true, banned));
 
     world.operate("", Operation::RetryBatch(1)).reply.unwrap();
-    assert_eq!(world.state.contents[&1], first, "the facts of a batch never change");
+    assert_eq!(world.state.records.contents[&1], first, "the facts of a batch never change");
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn counts_start_again_at_midnight() {
     assert_eq!(counts(&mut world, [1]), [0]);
     world.now_ms -= 1;
     assert_eq!(counts(&mut world, [1]), [1], "a late stamp does not bring back the old day");
-    assert_eq!(world.state.usage.iter().count(), 1);
+    assert_eq!(world.state.records.usage.iter().count(), 1);
 }
 
 #[test]
@@ -123,21 +123,21 @@ fn counts_return_with_a_clock_that_was_wrong() {
     counts(&mut world, [1, 1]);
     for (days, expected) in [(400, 0), (-400, 2)] {
         let now_ms = world.now_ms;
-        let after = world.state.meta.time_changed_at();
+        let after = world.state.clock.time_changed_at();
         let jump_ms = days * AUTHOR_DAY_MS as i64;
         let adjust = AdjustTime { now_ms, after, jump_ms, clocks: ClockOffsets::default() };
         world.apply(Command::AdjustTime(adjust)).reply.unwrap();
-        world.now_ms = world.state.meta.stamp_ms;
+        world.now_ms = world.state.clock.stamp_ms;
         assert_eq!(counts(&mut world, [1]), [expected]);
     }
-    assert_eq!(world.state.usage.iter().count(), 1, "the wrong day is dropped");
+    assert_eq!(world.state.records.usage.iter().count(), 1, "the wrong day is dropped");
 }
 
 #[test]
 fn a_restore_keeps_the_counts() {
     let mut world = network();
     counts(&mut world, [1, 1]);
-    let founder = world.state.meta.seats[0].holder.clone();
+    let founder = world.state.group.seats[0].holder.clone();
     let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: world.now_ms, level: FeatureLevel::NEWEST };
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     add_validator(&mut world, 1).unwrap();
@@ -164,18 +164,22 @@ fn a_flood_of_keys_resets_no_count_and_affects_no_member() {
 
     let shared = facts(&mut world, [0, 1, 2, 3, 1, 0].map(flooder)).map(|facts| facts.today.records);
     assert_eq!(shared, [0, 0, 1, 2, 3, 1], "only the first key gets its own counter");
-    assert_eq!(world.state.usage.iter().count(), AUTHOR_COUNTERS + 1);
+    assert_eq!(world.state.records.usage.iter().count(), AUTHOR_COUNTERS + 1);
     assert_eq!(counts(&mut world, [1, OWNER, STRANGER, 3]), [1, 1, 1, 0]);
 
     set_owner(&mut world, 1, [OWNER, 51]);
     set_owner(&mut world, 1, [51, 52]);
-    assert_eq!(world.state.usage.get(UsageKey { day, author: id(51) }), None, "a former owner shares a counter");
+    assert_eq!(
+        world.state.records.usage.get(UsageKey { day, author: id(51) }),
+        None,
+        "a former owner shares a counter"
+    );
     assert_eq!(counts(&mut world, [OWNER, 51, 52]), [2, 2, 2]);
 
-    let before = world.state.usage.iter().count();
+    let before = world.state.records.usage.iter().count();
     world.now_ms += AUTHOR_DAY_MS;
     assert_eq!(facts(&mut world, [1, 2].map(flooder)).map(|facts| facts.today.records), [0, 0]);
-    assert_eq!(world.state.usage.iter().count(), before - AUTHOR_COUNTERS_DROPPED + 2);
+    assert_eq!(world.state.records.usage.iter().count(), before - AUTHOR_COUNTERS_DROPPED + 2);
 }
 
 #[test]

@@ -17,8 +17,8 @@ fn set(sequences: RangeInclusive<u64>) -> RecordSet {
 /// Validators 1 to 4, which have all connected, and six records that the first three have sealed.
 fn sealed_world() -> World {
     let mut world = world(4, Settings::default());
-    world.state.validators.set.iter_mut().for_each(|validator| validator.has_connected = true);
-    let validators = RowWrite::Validators(Box::new(world.state.validators.clone()));
+    world.state.records.for_test().validators.set.iter_mut().for_each(|validator| validator.has_connected = true);
+    let validators = RowWrite::Validators(Box::new(world.state.records.validators.clone()));
     world.restore([validators]);
     order_bodies(&mut world, &["a", "b", "c", "d", "e", "f"]);
     seal(&mut world, 1, &[0; 6], &[1, 2, 3]).unwrap();

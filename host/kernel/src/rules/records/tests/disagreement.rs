@@ -19,7 +19,7 @@ fn waiting(level: FeatureLevel, validators: u8) -> World {
 /// The second in which the leader disputes records, and their indexes. The first validators report these codes for
 /// attempt 0 when they become collectors, and the others are silent.
 fn dispute(world: &World, reports: &[&[u16]]) -> Option<(u64, Vec<u32>)> {
-    dispute_among(world, &intact(&world.state.validators.keys()), reports)
+    dispute_among(world, &intact(&world.state.records.validators.keys()), reports)
 }
 
 fn dispute_among(world: &World, attached: &Attached<'_>, reports: &[&[u16]]) -> Option<(u64, Vec<u32>)> {
@@ -70,7 +70,7 @@ fn a_silent_validator_is_no_disagreement() {
 #[test]
 fn a_validator_that_is_down_delays_no_dispute() {
     let world = waiting(FeatureLevel::NEWEST, 4);
-    let mut attached = intact(&world.state.validators.keys());
+    let mut attached = intact(&world.state.records.validators.keys());
     attached.remove(&id(&key(4)));
 
     assert_eq!(dispute_among(&world, &attached, &[SIGNED, SIGNED, SECOND_FAILS]), Some((0, vec![1])));
@@ -87,12 +87,12 @@ fn disputed_records_need_a_new_attempt_and_a_quorum_and_stay_until_a_retry() {
     assert_eq!(dispute(&world, &[SIGNED, SECOND_FAILS]), None, "reports of an earlier attempt");
 
     let mut codes = [0; 3];
-    world.state.batches[&1].refuse_disputed(&mut codes);
+    world.state.records.batches[&1].refuse_disputed(&mut codes);
     assert_eq!(codes, [POLICY_FAULT, 0, POLICY_FAULT]);
     assert!(seal(&mut world, 1, &codes, &[1]).is_err());
 
     world.operate("", Operation::RetryBatches).reply.unwrap();
-    assert_eq!(world.state.batches[&1].disputed, None);
+    assert_eq!(world.state.records.batches[&1].disputed, None);
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn set_id(version: u64) -> SetId {
 }
 
 fn first_incarnation(world: &World) -> &EarlierSets {
-    world.state.validators.earlier_of(cluster().genesis).unwrap()
+    world.state.records.validators.earlier_of(cluster().genesis).unwrap()
 }
 
 fn end_ms(world: &World) -> Option<u64> {
@@ -51,7 +51,7 @@ fn add_facts(world: &mut World, facts: RecordFacts) {
 #[test]
 fn the_end_is_a_day_after_the_later_of_the_clock_and_the_state() {
     let backup = world(1, Settings::default());
-    let state_ms = backup.state.meta.stamp_ms;
+    let state_ms = backup.state.clock.stamp_ms;
     for (clock_ms, later_ms) in [(0, state_ms), (state_ms + 9 * DAY_MS, state_ms + 9 * DAY_MS)] {
         let mut world = backup.clone();
         restore_at(&mut world, 21, clock_ms, FeatureLevel::NEWEST);
@@ -64,10 +64,10 @@ fn the_time_of_the_surviving_files_counts_too() {
     let mut backup = world(1, Settings::default());
     let mut later = backup.clone();
     add_validator(&mut later, 2).unwrap();
-    later.state.meta.stamp_ms += 9 * DAY_MS;
+    later.state.clock.for_test().stamp_ms += 9 * DAY_MS;
 
     backup.restore_backup(21, Some(&later));
-    assert_eq!(end_ms(&backup), Some(later.state.meta.stamp_ms + DAY_MS));
+    assert_eq!(end_ms(&backup), Some(later.state.clock.stamp_ms + DAY_MS));
 }
 
 #[test]
@@ -75,10 +75,10 @@ fn sets_that_the_backup_lacks_get_the_end_too() {
     let mut backup = world(0, Settings::default());
     backup.restore_backup(21, None);
     backup.start_restored();
-    assert_eq!(backup.state.validators.earlier, None);
+    assert_eq!(backup.state.records.validators.earlier, None);
 
     add_facts(&mut backup, world(1, Settings::default()).state.record_facts());
-    assert_eq!(end_ms(&backup), Some(backup.state.validators.restore_end.unwrap().time_ms));
+    assert_eq!(end_ms(&backup), Some(backup.state.records.validators.restore_end.unwrap().time_ms));
 }
 
 #[test]
@@ -87,13 +87,13 @@ fn a_past_restore_gets_an_end_only_from_an_admin() {
     (1..=2).for_each(|number| drop(add_validator(&mut world, number)));
     let now_ms = world.now_ms;
     restore_at(&mut world, 21, now_ms, BEFORE_ENDS);
-    assert_eq!((end_ms(&world), world.state.validators.restore_end), (None, None));
+    assert_eq!((end_ms(&world), world.state.records.validators.restore_end), (None, None));
     assert!(reopen(&mut world, 1, Some(now_ms)).is_err());
 
     restore_at(&mut world, 22, now_ms, FeatureLevel::NEWEST);
     world.start_restored();
     assert_eq!(end_ms(&world), None);
-    assert!(matches!(reopen(&mut world, 1, None), Err(Rejection::Malformed { what }) if what.contains("no end")));
+    assert!(matches!(reopen(&mut world, 1, None), Err(Rejection::Malformed { what, .. }) if what.contains("no end")));
 
     reopen(&mut world, 1, Some(now_ms)).unwrap();
     assert_eq!((end_ms(&world), tenure(&world, 1)), (Some(now_ms), Some(Tenure::UNLIMITED)));
@@ -120,11 +120,11 @@ fn only_a_trusted_set_of_an_earlier_incarnation_is_reopened() {
 
     let mut world = restored();
     world.operate("", Operation::WithdrawSets(vec![set_id(2)])).reply.unwrap();
-    let before = world.state.validators.clone();
+    let before = world.state.records.validators.clone();
     for (version, until_ms) in [(4, None), (2, None), (1, Some(u64::MAX))] {
         assert!(matches!(reopen(&mut world, version, until_ms), Err(Rejection::Malformed { .. })));
     }
-    assert_eq!(world.state.validators, before);
+    assert_eq!(world.state.records.validators, before);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn other_keys_replace_a_set_and_its_tenure_only_on_request() {
     let mut world = restored();
     let known = first_incarnation(&world).clone();
     let saved = vec![EarlierSets::new(cluster().genesis, vec![(1, Vec::new()), (2, vec![id(&key(9))])])];
-    let conflicts = KeyConflict::between(world.state.validators.earlier_sets(), &saved);
+    let conflicts = KeyConflict::between(world.state.records.validators.earlier_sets(), &saved);
     assert_eq!(Vec::from_iter(conflicts.iter().map(|conflict| conflict.set)), [set_id(2)]);
 
     world.operate("", Operation::ImportSets(saved.clone())).reply.unwrap();
@@ -181,7 +181,7 @@ fn a_set_that_was_published_without_keys_needs_them_to_be_reopened() {
     world.restore_backup(21, None);
     world.start_restored();
     add_facts(&mut world, published);
-    assert!(matches!(reopen(&mut world, 1, None), Err(Rejection::Malformed { what }) if what.contains("import")));
+    assert!(matches!(reopen(&mut world, 1, None), Err(Rejection::Malformed { what, .. }) if what.contains("import")));
 
     world.operate("", Operation::ImportSets(with_keys.sets)).reply.unwrap();
     assert_eq!(reopen(&mut world, 1, None), Ok(Reply::Changed { count: 1 }));
@@ -197,7 +197,7 @@ fn facts_for_an_earlier_level_have_no_end() {
 #[test]
 fn only_a_new_or_a_removed_validator_may_end_the_set() {
     let world = world(1, Settings::default());
-    let known = world.state.validators.set[0].clone();
+    let known = world.state.records.validators.set[0].clone();
     let new = Validator { node: id(&key(2)), ..known.clone() };
     let operations =
         [Operation::RemoveValidator(known.node), Operation::AddValidator(new), Operation::AddValidator(known)];

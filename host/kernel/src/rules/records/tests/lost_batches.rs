@@ -10,7 +10,7 @@ fn later_certificate(old: &World) -> Certificate {
     let mut later = old.clone();
     order_bodies(&mut later, &["lost"]);
     seal(&mut later, 2, &[0], &[1, 2, 3]).unwrap();
-    later.state.batches[&2].certificate(&cluster()).unwrap()
+    later.state.records.batches[&2].certificate(&cluster()).unwrap()
 }
 
 /// Four validators, and one batch.
@@ -69,7 +69,7 @@ fn a_set_that_has_sealed_lost_batches_gets_no_limit() {
         old.operate("", Operation::RemoveValidator(id(&key(4)))).reply.unwrap();
         assert!(report(&mut old, Some(certificate.clone())));
 
-        let tenure = old.state.validators.limits.as_ref().unwrap().tenures[&4];
+        let tenure = old.state.records.validators.limits.as_ref().unwrap().tenures[&4];
         assert_eq!(tenure.check(&ProofScope::of_batch(&certificate)), Ok(()));
     }
 }
@@ -82,7 +82,7 @@ fn a_report_without_a_certificate_widens_no_tenure() {
     assert!(old.state.has_lost_history());
     old.operate("", Operation::RemoveValidator(id(&key(4)))).reply.unwrap();
 
-    let tenure = old.state.validators.limits.as_ref().unwrap().tenures[&4];
+    let tenure = old.state.records.validators.limits.as_ref().unwrap().tenures[&4];
     assert!(tenure.check(&ProofScope::of_batch(&certificate)).is_err());
 }
 
@@ -90,7 +90,14 @@ fn a_report_without_a_certificate_widens_no_tenure() {
 fn a_super_waits_for_a_quorum_of_the_validators_that_may_have_signed() {
     let mut old = old_state();
     for (connected, to_hear) in [(0, 0), (2, 2), (4, 3)] {
-        old.state.validators.set.iter_mut().enumerate().for_each(|(at, row)| row.has_connected = at < connected);
+        old.state
+            .records
+            .for_test()
+            .validators
+            .set
+            .iter_mut()
+            .enumerate()
+            .for_each(|(at, row)| row.has_connected = at < connected);
         assert_eq!(old.state.validators_to_hear(), to_hear);
     }
 }

@@ -33,7 +33,7 @@ fn a_record_is_ordered_once() {
 
     // A command without a new record creates no batch.
     assert_eq!(order_bodies(&mut world, &["a"]), [ordered_at(1, 1)]);
-    assert_eq!((world.state.meta.records.batch, world.state.meta.records.sequence), (2, 3));
+    assert_eq!((world.state.records.counters.batch, world.state.records.counters.sequence), (2, 3));
 
     assert_eq!(seal(&mut world, 1, &[0, 1], &[1, 2, 3]), Ok(Reply::Done));
     assert_eq!(order_bodies(&mut world, &["b"]), [ordered_at(2, 1)], "a record of a sealed batch keeps its number too");
@@ -95,7 +95,7 @@ fn an_author_pays_the_fee_or_is_refused() {
     let mut world = world(4, Settings::default());
     let author = key(100);
     fund(&mut world, &author, 7);
-    let mut meta = world.state.meta.clone();
+    let mut meta = world.state.meta();
     (meta.tariff.record_fee, meta.tariff.record_fee_kib) = (2, 3);
     world.restore([RowWrite::Meta(Box::new(meta))]);
 
@@ -110,11 +110,11 @@ fn an_author_pays_the_fee_or_is_refused() {
 
     let paid = |number, fee| OrderResult::At { sequence: number, batch: number, fee: Some(Points(fee)) };
     assert_eq!(order(&mut world, vec![with_header("a")]), [paid(1, 5)]);
-    assert_eq!(world.state.wallets[&id(&author)].balance, Points(2));
+    assert_eq!(world.state.ledger.wallets[&id(&author)].balance, Points(2));
     let unpaid = OrderResult::Refused(Box::new(Rejection::Insufficient { needed: Points(5), balance: Points(2) }));
     // An empty body has no fee per KiB.
     assert_eq!(order(&mut world, ["b", "a", ""].map(with_header).into()), [unpaid, paid(1, 5), paid(2, 2)]);
-    assert_eq!(world.state.wallets[&id(&author)].balance, Points(0));
+    assert_eq!(world.state.ledger.wallets[&id(&author)].balance, Points(0));
 }
 
 #[test]
@@ -178,8 +178,8 @@ fn records_forged_by_a_leader_are_detected() {
     let order = Order { now_ms: world.now_ms, forwards: vec![unused, forward], records, via: None };
     world.apply(Command::Order(Box::new(order))).reply.unwrap();
 
-    let contents = world.state.contents[&1].clone();
-    let batch = (*world.state.batches[&1]).clone();
+    let contents = world.state.records.contents[&1].clone();
+    let batch = (*world.state.records.batches[&1]).clone();
     assert_eq!(contents.unproven(&cluster(), &batch).unwrap(), [&other, &unsigned]);
     let unproven = contents.unproven(&ClusterId::default(), &batch).unwrap();
     assert_eq!(unproven.len(), 3, "a forward for another cluster proves nothing");
@@ -238,5 +238,5 @@ fn a_transfer_moves_points_once() {
     let latest_ms = now_ms + 24 * 3_600_000;
     let far = Transfer { expires_ms: latest_ms + 1, ..transfer(b, 2, a, 1) };
     assert_eq!(send(far), Err(Rejection::ExpiresTooLate { latest_ms }));
-    assert_eq!(world.state.meta.treasury, Points(-9));
+    assert_eq!(world.state.ledger.treasury, Points(-9));
 }

@@ -12,7 +12,7 @@ fn restore(world: &mut World, genesis: u8) {
 }
 
 fn earlier(world: &World) -> &[EarlierSets] {
-    world.state.validators.earlier.as_deref().unwrap_or_default()
+    world.state.records.validators.earlier.as_deref().unwrap_or_default()
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn no_set_is_dropped() {
         add_validator(&mut world, 2).unwrap();
         world.operate("", Operation::RemoveValidator(id(&key(2)))).reply.unwrap();
     }
-    let sets = world.state.validators.sets.clone();
+    let sets = world.state.records.validators.sets.clone();
     assert_eq!(sets.len(), VALIDATOR_SETS + 3);
 
     restore(&mut world, 1);
@@ -39,7 +39,7 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     order_bodies(&mut later, &["never sealed"]);
     seal(&mut later, 1, &[0, 0], &[1, 2]).unwrap();
 
-    let old_super = backup.state.meta.seats[0].holder.node;
+    let old_super = backup.state.group.seats[0].holder.node;
     restore(&mut backup, 1);
     assert!(backup.state.vouches_for_sets(old_super) && !backup.state.vouches_for_sets(id(&key(1))));
 
@@ -51,7 +51,10 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     assert!(!has_tenure, "the tenure is that of other keys");
 
     backup.apply(Command::AddRecordFacts(Box::new(facts.clone()))).reply.unwrap();
-    assert_eq!(earlier(&backup), facts.clone().with_end(cluster().genesis, backup.state.validators.restore_end).sets);
+    assert_eq!(
+        earlier(&backup),
+        facts.clone().with_end(cluster().genesis, backup.state.records.validators.restore_end).sets
+    );
     assert_eq!(backup.state.sealed_records(), RecordSet::of(cluster().genesis, 1..=2));
     assert_eq!(backup.state.new_record_facts(facts), None);
 

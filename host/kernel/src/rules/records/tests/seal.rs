@@ -22,18 +22,18 @@ fn only_a_quorum_of_distinct_members_seals() {
     assert!(unsigned(world.apply(Command::Seal(Box::new(forged))).reply));
 
     assert_eq!(seal(&mut world, 1, &[0, POLICY_FAULT], &[4, 2, 1]), Ok(Reply::Done));
-    let batch = world.state.batches[&1].clone();
+    let batch = world.state.records.batches[&1].clone();
     assert_eq!(seal(&mut world, 1, &[0, 0], &[1, 2, 3]), Ok(Reply::Done), "repeating a seal changes nothing");
-    assert_eq!(world.state.batches[&1], batch);
+    assert_eq!(world.state.records.batches[&1], batch);
     assert_eq!(seal(&mut world, 1, &[0, 0], &[]), Ok(Reply::Done));
 
-    let counters = world.state.meta.records;
+    let counters = world.state.records.counters;
     assert_eq!((counters.sealed, counters.signed, counters.refused), (1, 1, 1));
-    assert!(world.state.contents.is_empty(), "bodies are dropped at the seal");
+    assert!(world.state.records.contents.is_empty(), "bodies are dropped at the seal");
 
-    let certificate = batch.certificate(&world.state.meta.cluster).unwrap();
-    certificate.check(&world.state.validators.keys(), 3).unwrap();
-    let proof = batch.proofs(&world.state.meta.cluster).unwrap().proof(1).unwrap();
+    let certificate = batch.certificate(&world.state.group.cluster).unwrap();
+    certificate.check(&world.state.records.validators.keys(), 3).unwrap();
+    let proof = batch.proofs(&world.state.group.cluster).unwrap().proof(1).unwrap();
     assert_eq!(proof.verdict, Verdict::Refused("policy_fault".into()));
     assert_eq!(
         (proof.check(batch.records[1].digest), proof.check(batch.records[0].digest)),
@@ -46,14 +46,18 @@ fn signatures_of_an_old_set_or_attempt_are_refused() {
     let mut world = world(4, Settings::default());
     order_bodies(&mut world, &["a"]);
     let old = create_seal(&world, 1, &[0], &[1, 2, 3]);
-    let root = world.state.attestation(&world.state.batches[&1], &[0]).unwrap().root;
+    let root = world.state.attestation(&world.state.records.batches[&1], &[0]).unwrap().root;
 
     world.operate("", Operation::RemoveValidator(id(&key(4)))).reply.unwrap();
     assert_eq!(world.apply(Command::Seal(Box::new(old))).reply, Err(Rejection::StaleSet { version: 5 }));
     assert_eq!(world.state.quorum(), 3);
 
     let old = create_seal(&world, 1, &[0], &[1, 2, 3]);
-    assert_eq!(world.state.attestation(&world.state.batches[&1], &[0]).unwrap().root, root, "the root is the same");
+    assert_eq!(
+        world.state.attestation(&world.state.records.batches[&1], &[0]).unwrap().root,
+        root,
+        "the root is the same"
+    );
     world.stage("sign-all", true);
     world.operate("", Operation::RetryBatch(1)).reply.unwrap();
     assert_eq!(world.apply(Command::Seal(Box::new(old))).reply, Err(Rejection::StaleAttempt { attempt: 1 }));
@@ -81,7 +85,7 @@ fn a_batch_keeps_the_policy_under_which_it_was_ordered() {
     assert_eq!(world.state.slot(Slot::Signing).row.active, Some(policy("sign-all")));
 
     order_bodies(&mut world, &["b"]);
-    let policy_of = |batch: u64| world.state.batches[&batch].policy;
+    let policy_of = |batch: u64| world.state.records.batches[&batch].policy;
     assert_eq!((policy_of(1), policy_of(2)), (policy("sign"), policy("sign-all")));
 
     // The policy stays as long as a batch needs it.
@@ -106,7 +110,7 @@ fn digests_are_stored_until_they_expire_and_certificates_for_n_batches() {
         seal(&mut world, number, &[0], &[1]).unwrap();
     }
     assert_eq!(
-        (world.state.batches.len(), world.state.record_index.digests.len()),
+        (world.state.records.batches.len(), world.state.records.index.digests.len()),
         (4, 4),
         "all digests are stored until they expire"
     );
@@ -114,10 +118,13 @@ fn digests_are_stored_until_they_expire_and_certificates_for_n_batches() {
     world.now_ms += 600_000;
     order_bodies(&mut world, &["e"]);
     // The certificates of the last two sealed batches are still stored. The new batch is not sealed yet.
-    assert_eq!(world.state.batches.keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
-    assert!(world.state.batches[&4].proofs(&world.state.meta.cluster).is_none(), "its digests have been dropped");
-    assert!(world.state.batches[&4].certificate(&world.state.meta.cluster).is_some());
-    assert_eq!(world.state.record_index.digests.len(), 1);
+    assert_eq!(world.state.records.batches.keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
+    assert!(
+        world.state.records.batches[&4].proofs(&world.state.group.cluster).is_none(),
+        "its digests have been dropped"
+    );
+    assert!(world.state.records.batches[&4].certificate(&world.state.group.cluster).is_some());
+    assert_eq!(world.state.records.index.digests.len(), 1);
     assert_eq!(order_bodies(&mut world, &["a"]), [ordered_at(6, 6)], "after its expiry it is a new record");
 }
 
@@ -127,9 +134,9 @@ fn any_changed_byte_is_detected() {
     let mut world = world(4, Settings::default());
     order_bodies(&mut world, &["a", "b", "c"]);
     seal(&mut world, 1, &[0, 2, 0], &[1, 2, 3]).unwrap();
-    let batch = world.state.batches[&1].clone();
-    let proof = batch.proofs(&world.state.meta.cluster).unwrap().proof(1).unwrap();
-    let set = world.state.validators.keys();
+    let batch = world.state.records.batches[&1].clone();
+    let proof = batch.proofs(&world.state.group.cluster).unwrap().proof(1).unwrap();
+    let set = world.state.records.validators.keys();
 
     let is_valid = |proof: &Proof, digest, set: &BTreeSet<NodeId>| {
         proof.check(digest).is_ok() && proof.certificate.check(set, 3).is_ok()
@@ -171,5 +178,5 @@ fn by_default_only_the_latest_expired_batches_stay() {
         order(&mut world, vec![record]);
         seal(&mut world, number, &[0], &[1]).unwrap();
     }
-    assert_eq!(world.state.batches.keys().next(), Some(&4));
+    assert_eq!(world.state.records.batches.keys().next(), Some(&4));
 }

@@ -12,7 +12,7 @@ fn set_id(version: u64) -> SetId {
 
 /// The limits of the first incarnation's sets, also after a restore.
 fn limits(world: &World) -> SetLimits {
-    let validators = &world.state.validators;
+    let validators = &world.state.records.validators;
     validators.earlier_of(cluster().genesis).map_or(&validators.limits, |it| &it.limits).clone().unwrap_or_default()
 }
 
@@ -61,7 +61,7 @@ fn a_set_gets_its_tenure_when_it_ends() {
 fn the_upgrade_limits_all_sets_to_what_is_sealed() {
     let mut world = three_sets(BEFORE_TENURES);
     order_bodies(&mut world, &["still open"]);
-    assert_eq!((world.state.meta.tenure, &world.state.validators.limits), (None, &None));
+    assert_eq!((world.state.records.tenure, &world.state.records.validators.limits), (None, &None));
     assert!(withdraw(&mut world, &[1]).is_err());
 
     world.raise_level(FeatureLevel::NEWEST);
@@ -92,8 +92,8 @@ fn any_set_but_the_present_one_can_be_withdrawn_and_reinstated() {
 
     assert_eq!(withdraw(&mut world, &[1, 1]), Ok(Reply::Changed { count: 1 }));
     assert_eq!(withdraw(&mut world, &[1]), Ok(Reply::Changed { count: 0 }));
-    assert!(limits(&world).hides_keys(1) && world.state.is_withdrawn(&world.state.batches[&1]));
-    assert!(!world.state.is_withdrawn(&world.state.batches[&2]));
+    assert!(limits(&world).hides_keys(1) && world.state.is_withdrawn(&world.state.records.batches[&1]));
+    assert!(!world.state.is_withdrawn(&world.state.records.batches[&2]));
 
     assert_eq!(reinstate(&mut world, 1), Ok(Reply::Changed { count: 1 }));
     assert_eq!(reinstate(&mut world, 1), Ok(Reply::Changed { count: 0 }));
@@ -170,12 +170,12 @@ fn a_set_that_is_known_only_as_withdrawn_needs_its_keys_to_be_reinstated() {
     world.restore_backup(21, None);
     world.start_restored();
     add_facts(&mut world, published);
-    assert!(matches!(reinstate(&mut world, 1), Err(Rejection::Malformed { what }) if what.contains("import")));
+    assert!(matches!(reinstate(&mut world, 1), Err(Rejection::Malformed { what, .. }) if what.contains("import")));
 
     add_facts(&mut world, with_keys);
     assert!(limits(&world).hides_keys(1));
     reinstate(&mut world, 1).unwrap();
-    assert_eq!(world.state.validators.earlier_of(cluster().genesis).unwrap().sets[0], (1, vec![id(&key(1))]));
+    assert_eq!(world.state.records.validators.earlier_of(cluster().genesis).unwrap().sets[0], (1, vec![id(&key(1))]));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn an_import_limits_no_known_set_and_logs_the_withdrawals_that_it_brings() {
     sets.limits = Some(SetLimits { tenures: [(1, Tenure::default())].into(), withdrawals });
     let outcome = world.operate("", Operation::ImportSets(vec![sets]));
 
-    let limits = world.state.validators.earlier_of(genesis).unwrap().limits.as_ref().unwrap();
+    let limits = world.state.records.validators.earlier_of(genesis).unwrap().limits.as_ref().unwrap();
     assert_eq!([1, 2].map(|version| limits.hides_keys(version)), [false, true]);
     assert!(format!("{:?}", outcome.writes).contains("SetWithdrawal"));
 }
@@ -203,5 +203,5 @@ fn an_imported_set_can_be_withdrawn() {
         .reply
         .unwrap();
     world.operate("", Operation::WithdrawSets(vec![SetId { genesis, version: 1 }])).reply.unwrap();
-    assert!(world.state.validators.earlier_of(genesis).unwrap().limits.as_ref().unwrap().hides_keys(1));
+    assert!(world.state.records.validators.earlier_of(genesis).unwrap().limits.as_ref().unwrap().hides_keys(1));
 }

@@ -7,7 +7,7 @@ use crate::model::records::{SignedTime, SignedTimes};
 
 /// A seal of batch 1 by validators 1 to 3. `seen` has the number and the clock of each validator that signs the times.
 fn timed_seal(world: &World, ordered_ms: u64, seen: &[(u8, u64)]) -> Seal {
-    let attestation = world.state.attestation(&world.state.batches[&1], &[0]).unwrap();
+    let attestation = world.state.attestation(&world.state.records.batches[&1], &[0]).unwrap();
     let signed = |&(number, seen_ms): &(u8, u64)| {
         let signature = sign(&key(number), TIME_TYPE, &SignedTime::payload(&attestation, ordered_ms, seen_ms));
         SignedTime { validator: id(&key(number)), seen_ms, signature }
@@ -21,7 +21,7 @@ fn timed_seal(world: &World, ordered_ms: u64, seen: &[(u8, u64)]) -> Seal {
 fn a_seal_needs_a_quorum_for_its_times_and_the_batchs_own_time() {
     let mut world = world(4, Settings::default());
     order_bodies(&mut world, &["a"]);
-    let ordered_ms = world.state.batches[&1].ordered_ms;
+    let ordered_ms = world.state.records.batches[&1].ordered_ms;
 
     // One clock is far behind, and cannot make the record look older.
     let seen = [(1, 5), (2, ordered_ms + 30), (4, ordered_ms + 20)];
@@ -39,7 +39,7 @@ fn a_seal_needs_a_quorum_for_its_times_and_the_batchs_own_time() {
 
     let seal = timed_seal(&world, ordered_ms, &seen);
     world.apply(Command::Seal(Box::new(seal))).reply.unwrap();
-    let times = world.state.batches[&1].certificate(&cluster()).unwrap().times.unwrap();
+    let times = world.state.records.batches[&1].certificate(&cluster()).unwrap().times.unwrap();
     assert_eq!((times.ordered_ms, times.seen_by_ms(3)), (ordered_ms, Some(ordered_ms + 30)));
 }
 
@@ -50,5 +50,5 @@ fn an_earlier_level_stores_the_seal_as_earlier_releases_do() {
     order_bodies(&mut world, &["a"]);
     let seal = timed_seal(&world, 1, &[(9, 1)]);
     world.apply(Command::Seal(Box::new(seal))).reply.unwrap();
-    assert_eq!(world.state.batches[&1].certificate(&cluster()).unwrap().times, None);
+    assert_eq!(world.state.records.batches[&1].certificate(&cluster()).unwrap().times, None);
 }

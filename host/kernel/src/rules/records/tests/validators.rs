@@ -69,17 +69,17 @@ fn only_equivocation_removes_a_validator() {
         let reply = world.apply(Command::Evidence(Box::new(invalid))).reply;
         assert!(matches!(reply, Err(Rejection::Unsigned { .. })), "{reply:?}");
     }
-    assert_eq!(world.state.validators.set.len(), 4);
+    assert_eq!(world.state.records.validators.set.len(), 4);
 
     world.apply(Command::ValidatorConnected(ValidatorConnected { validator: id(&liar) })).reply.unwrap();
     let proven = Command::Evidence(Box::new(evidence(&a, &Attestation { set_version: 5, ..b })));
     assert_eq!(world.apply(proven.clone()).reply, Ok(Reply::Changed { count: 1 }));
     assert_eq!(world.apply(proven).reply, Err(Rejection::UnknownValidator));
-    assert_eq!((world.state.validators.version, world.state.validators.set.len()), (5, 3));
+    assert_eq!((world.state.records.validators.version, world.state.records.validators.set.len()), (5, 3));
 
     // The validator had connected before. If it returns, it may have signed roots that are missing in its table.
     add_validator(&mut world, 2).unwrap();
-    assert!(world.state.validators.get(&id(&liar)).unwrap().has_connected);
+    assert!(world.state.records.validators.get(&id(&liar)).unwrap().has_connected);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn collectors_rotate_and_silent_ones_come_last() {
         order_bodies(&mut world, &[body]);
     }
 
-    let set: Vec<NodeId> = world.state.validators.set.iter().map(|row| row.node).collect();
+    let set: Vec<NodeId> = world.state.records.validators.set.iter().map(|row| row.node).collect();
     let mut collectors = Collectors::default();
     let mut attached: BTreeSet<NodeId> = set.iter().copied().collect();
     let assign = |batch, index: usize| CollectorStep::Assign { batch, validator: set[index] };
@@ -135,7 +135,7 @@ fn collectors_rotate_and_silent_ones_come_last() {
 #[test]
 fn a_silent_collector_returns_after_a_while_or_after_a_seal() {
     let mut world = world(4, Settings { turn_ms: 1_000, handed_out: 1, ..Settings::default() });
-    let set: Vec<NodeId> = world.state.validators.set.iter().map(|row| row.node).collect();
+    let set: Vec<NodeId> = world.state.records.validators.set.iter().map(|row| row.node).collect();
     let attached: BTreeSet<NodeId> = set.iter().copied().collect();
     let assign = |batch, index: usize| CollectorStep::Assign { batch, validator: set[index] };
     for body in 1..=12 {

@@ -98,9 +98,9 @@ fn install_policy(state: &mut State, slot: Slot, policy: Digest, description: &D
         unready_seats: Vec::new(),
         approvals: None,
     };
-    state.policies.insert(policy, row);
+    state.policies.for_test().by_digest.insert(policy, row);
 
-    let slot = state.slot_mut(slot);
+    let slot = state.policies.for_test().unmarked_slot(slot);
     slot.row.active = Some(policy);
     slot.memory = Memory::new(description.memory_bytes as usize);
 }
@@ -108,10 +108,10 @@ fn install_policy(state: &mut State, slot: Slot, policy: Digest, description: &D
 /// A cluster of `len` members with these active policies.
 fn cluster(len: u8, ban: &FixedPolicy, reward: &FixedPolicy) -> State {
     let mut state = state(2, len);
-    state.meta.settled_ms = 1_000;
-    state.meta.settled_digest = Digest([9; 32]);
-    state.meta.applied = LogIndex(77);
-    state.meta.settings_version = 3;
+    state.rounds.for_test().settled_ms = 1_000;
+    state.rounds.for_test().settled_digest = Digest([9; 32]);
+    state.group.for_test().applied = LogIndex(77);
+    state.settings.for_test().version = 3;
     install_policy(&mut state, Slot::Ban, BAN, &ban.description);
     install_policy(&mut state, Slot::Reward, REWARD, &reward.description);
     state
@@ -119,7 +119,7 @@ fn cluster(len: u8, ban: &FixedPolicy, reward: &FixedPolicy) -> State {
 
 /// Merges the reports of two supers, each with one letter per member as in [`partial_from`].
 fn report(state: &State, letters: [&str; 2]) -> Report {
-    merge(state, &OPEN, &state.queue, &[partial_from(0, letters[0]), partial_from(1, letters[1])])
+    merge(state, &OPEN, &state.members.queue, &[partial_from(0, letters[0]), partial_from(1, letters[1])])
 }
 
 fn run(state: &State, report: Report, ban: &FixedPolicy, reward: &FixedPolicy) -> Settle {
@@ -141,12 +141,16 @@ fn a_reading_is_missing_without_its_name_and_for_a_member_in_doubt() {
         let ban = fixed_policy(3, 0, &[]);
         let reward = fixed_policy(3, 0, &["reading.temp", "reading.wind"]);
         let mut state = cluster(3, &ban, &reward);
-        state.meta.settings.set("readings.names", "temp").unwrap();
+        state.settings.for_test().active.set("readings.names", "temp").unwrap();
 
         let mut report = report(&state, ["sms", "sms"]);
         report.readings.0[0].values = vec![-3_500_000, 7, MISSING];
         report.guard_result.causes = causes;
-        assert_eq!(report.reorder(&state.queue, &state.queue).readings, report.readings, "as a shadow gets them");
+        assert_eq!(
+            report.reorder(&state.members.queue, &state.members.queue).readings,
+            report.readings,
+            "as a shadow gets them"
+        );
 
         let inputs = DecisionInputs::gather(&state, report, Vec::new(), 12_500).inputs(Slot::Reward).unwrap();
         assert_eq!(inputs.members.extra[0].values, expected);
@@ -167,14 +171,21 @@ fn columns_contain_the_data_of_state_and_report() {
     member.hot.strikes = 4;
     member.hot.standing = Standing::Probation;
     member.hot.earned = Points(99);
-    state.slot_mut(Slot::Ban).memory.row_mut(MemberNumber(1)).unwrap().copy_from_slice(&[8, 9]);
+    state
+        .policies
+        .for_test()
+        .unmarked_slot(Slot::Ban)
+        .memory
+        .row_mut(MemberNumber(1))
+        .unwrap()
+        .copy_from_slice(&[8, 9]);
 
     let mut first =
         PartialReport { rtt: vec![0, 700, 0], data: vec![Indexed { index: 1, value: 12 }], ..partial_from(0, "ms-") };
     first.return_requests.set(2);
     first.facts = vec![Indexed { index: 0, value: fact::LATE }];
     let second = PartialReport { rtt: vec![0, 500, 0], ..partial_from(1, "ms-") };
-    let report = merge(&state, &OPEN, &state.queue, &[first, second]);
+    let report = merge(&state, &OPEN, &state.members.queue, &[first, second]);
 
     let settle = run(&state, report.clone(), &ban, &reward);
     let (round, members, memory, digest) = ban.only_call();
@@ -223,9 +234,16 @@ fn the_ban_policy_is_called_first_and_each_gets_its_own_memory_and_extra_columns
     let ban = fixed_policy(3, 1, &["observer.1.presence", "observer.1.rtt-us"]);
     let reward = fixed_policy(3, 2, &["observer.0.presence"]);
     let mut state = cluster(3, &ban, &reward);
-    state.slot_mut(Slot::Reward).memory.row_mut(MemberNumber(2)).unwrap().copy_from_slice(&[5, 5]);
+    state
+        .policies
+        .for_test()
+        .unmarked_slot(Slot::Reward)
+        .memory
+        .row_mut(MemberNumber(2))
+        .unwrap()
+        .copy_from_slice(&[5, 5]);
     let second = PartialReport { rtt: vec![300, 0, 0], ..partial_from(1, "sm-") };
-    let report = merge(&state, &OPEN, &state.queue, &[partial_from(0, "s-m"), second]);
+    let report = merge(&state, &OPEN, &state.members.queue, &[partial_from(0, "s-m"), second]);
 
     let decision_inputs = DecisionInputs::gather(&state, report, Vec::new(), 2_000);
     assert_eq!(decision_inputs.policies(), (Some(BAN), Some(REWARD)));
@@ -252,7 +270,14 @@ fn in_a_suspect_round_nobody_is_judged_and_only_rows_that_are_up_change() {
     let ban = fixed_policy(10, 1, &[]);
     let reward = fixed_policy(10, 3, &["observer.0.presence"]);
     let mut state = cluster(10, &ban, &reward);
-    state.slot_mut(Slot::Reward).memory.row_mut(MemberNumber(9)).unwrap().copy_from_slice(&[5, 5]);
+    state
+        .policies
+        .for_test()
+        .unmarked_slot(Slot::Reward)
+        .memory
+        .row_mut(MemberNumber(9))
+        .unwrap()
+        .copy_from_slice(&[5, 5]);
     let mut report = report(&state, ["ssssmmmmmm", "----------"]);
     report.facts[9] |= fact::LATE;
     assert_eq!(report.guard_result.causes, cause::MISSING);
@@ -323,7 +348,8 @@ fn a_change_of_memory_over_the_limit_is_a_fault() {
     let mut state = cluster(3, &ban, &reward);
     assert_eq!(fault(&run(&state, report(&state, ["sss", "sss"]), &ban, &reward).ban), None);
 
-    (state.meta.settings.delta_base_bytes, state.meta.settings.delta_member_bytes) = (10_000, 100);
+    (state.settings.for_test().active.delta_base_bytes, state.settings.for_test().active.delta_member_bytes) =
+        (10_000, 100);
     let settle = run(&state, report(&state, ["sss", "sss"]), &ban, &reward);
     assert_eq!((fault(&settle.ban), fault(&settle.reward)), (Some(FaultKind::Delta), None));
 }
@@ -349,7 +375,7 @@ fn a_slot_whose_policy_is_not_prepared_faults_and_one_without_a_policy_is_not_ca
     let (settle, _) = gather(&state).run(Some(&other), Some(&other), "native");
     assert_eq!(fault(&settle.ban), Some(FaultKind::NotPrepared));
 
-    state.slot_mut(Slot::Ban).row.active = None;
+    state.policies.for_test().unmarked_slot(Slot::Ban).row.active = None;
     let (settle, _) = gather(&state).run(None, Some(&reward), "native");
     assert_eq!((settle.ban.policy, settle.ban.answer), (None, Answer::NotCalled));
 }

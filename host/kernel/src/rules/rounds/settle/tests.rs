@@ -71,7 +71,7 @@ fn seats_are_updated_from_the_report_and_none_is_added() {
     settle.report.seats.push(other);
     world.apply(Command::Settle(Box::new(settle)));
 
-    let rows = &world.state.meta.seats;
+    let rows = &world.state.group.seats;
     assert_eq!(rows.len(), 1);
     let row = &rows[0];
     assert_eq!((row.reported, row.grace_until, row.load_rounds, row.open_since_ms), (false, RoundId(9), 2, 77));
@@ -133,7 +133,7 @@ fn the_seed_of_a_round_is_the_digest_of_the_previous_settlement() {
     let settle = world.settlement(&SimulatedRound::default());
     let digest = settle.digest();
     world.apply(Command::Settle(Box::new(settle.clone())));
-    assert_eq!(world.state.meta.settled_digest, digest);
+    assert_eq!(world.state.rounds.settled_digest, digest);
     assert_ne!(Settle { now_ms: settle.now_ms + 1, ..settle }.digest(), digest);
 }
 

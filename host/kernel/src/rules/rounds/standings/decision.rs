@@ -5,6 +5,8 @@ use super::request::StandingRequest;
 use crate::model::members::{Hot, Member};
 use crate::rules::rounds::answers::CheckedAnswer;
 use crate::rules::rounds::settle::Settlement;
+use crate::rules::rounds::standings::Slot;
+use crate::rules::standing::ban::length::interval_of_move;
 use crate::rules::standing::guardrails::Ruling;
 use crate::rules::standing::hold::ExclusionWindow;
 use crate::{BanColumns, Digest, Effects, Feature, LogIndex, Move, MoveCause, RoundId, Standing};
@@ -58,7 +60,7 @@ impl<'a> Settlement<'a> {
         ruling: Ruling,
     ) -> Option<StandingDecision<'a>> {
         let (_, member) = self.rows.get(at)?;
-        if !judgement_applies(member, self.meta.settled) {
+        if !judgement_applies(member, self.settled) {
             return None;
         }
 
@@ -89,7 +91,7 @@ impl<'a> Settlement<'a> {
 
             // The settings limit the length of a ban.
             (Ruling::Allowed, Standing::Banned) => {
-                let rounds = self.meta.settings.ban_rounds(requested_rounds);
+                let rounds = self.settings.ban_rounds(requested_rounds);
                 self.record.clamped += u32::from(rounds != requested_rounds);
                 StandingDecision { until: round.plus(rounds), ..as_requested }
             }
@@ -102,7 +104,7 @@ impl<'a> Settlement<'a> {
 
             // A suspension must not last longer than a ban could.
             (Ruling::Allowed, Standing::Suspended) if requested_rounds > 0 => {
-                let rounds = requested_rounds.min(self.meta.settings.longest_ban_rounds());
+                let rounds = requested_rounds.min(self.settings.longest_ban_rounds());
                 StandingDecision { until: round.plus(rounds), ..as_requested }
             }
 
@@ -124,12 +126,17 @@ impl<'a> Settlement<'a> {
         let is_move = from != decision.to;
         let has_new_strikes = member.hot.strikes != decision.strikes;
 
-        if self.meta.level.has(Feature::LastingHolds) {
+        if self.level.has(Feature::LastingHolds) {
             note_use_of_limit(member, decision, self.window);
         }
         store_standing(member, decision, round);
         if decision.is_held {
-            note_held_request(&mut member.hot, self.ban.row.active, round, self.meta.settings.moves_rounds);
+            note_held_request(
+                &mut member.hot,
+                self.policies.slot(Slot::Ban).row.active,
+                round,
+                self.settings.moves_rounds,
+            );
         }
 
         // The profile is a large row, so it is written only if it changes.
@@ -138,9 +145,8 @@ impl<'a> Settlement<'a> {
             let to = member.hot.standing;
             let involves_exclusion = from.is_excluded() || to.is_excluded();
             if from != to && involves_exclusion {
-                member.note_restriction_change(self.meta.level, self.record.now_ms);
+                member.note_restriction_change(self.level, self.record.now_ms);
             }
-            effects.store_profile(**node, member);
         }
 
         if is_move {
@@ -151,12 +157,12 @@ impl<'a> Settlement<'a> {
                 round,
                 now_ms: self.record.now_ms,
                 from,
-                to: member.recorded_standing(self.meta.level),
+                to: member.recorded_standing(self.level),
                 strikes: decision.strikes,
                 until: if decision.until == NO_END { None } else { Some(decision.until) },
                 reason: decision.reason.to_string(),
                 by: decision.by,
-                interval_ms: self.meta.interval_of_move(decision.until),
+                interval_ms: interval_of_move(decision.until, self.level, self.settings),
             });
         }
     }

@@ -9,6 +9,7 @@ use crate::model::members::{Member, PendingBan};
 use crate::model::rounds::Presence;
 use crate::rules::rounds::answers::CheckedAnswer;
 use crate::rules::rounds::settle::Settlement;
+use crate::rules::rounds::standings::Slot;
 use crate::rules::standing::guardrails::{self, ExclusionRequest, Ruling};
 use crate::{BanColumns, Feature, FeatureLevel, Standing};
 
@@ -73,7 +74,7 @@ impl<'a> Settlement<'a> {
             let from_policy = StandingRequest { standing, rounds, reason, is_pending: false, replaces_ban: false };
             let mut request = from_policy.with_pending_ban(member);
             if member.is_listed() {
-                request = request.for_listed_member(member, self.meta.level);
+                request = request.for_listed_member(member, self.level);
             }
             requests.push(request);
         }
@@ -96,7 +97,7 @@ impl<'a> Settlement<'a> {
                     ban: to == Standing::Banned,
                     needs_limit: self.window.needs_limit(member, is_holding),
                 });
-            } else if self.meta.level.has(Feature::LastingHolds) && self.window.counts(member) {
+            } else if self.level.has(Feature::LastingHolds) && self.window.counts(member) {
                 // Its suspension ends in this round.
                 counted = counted.saturating_sub(1);
             }
@@ -106,7 +107,7 @@ impl<'a> Settlement<'a> {
         }
 
         // All other requests are allowed.
-        let limited = guardrails::limit_exclusions(exclusions, self.rows.len(), counted, &self.meta.settings);
+        let limited = guardrails::limit_exclusions(exclusions, self.rows.len(), counted, self.settings);
         let mut rulings = vec![Ruling::Allowed; self.rows.len()];
         for (exclusion, ruling) in limited {
             self.record.deferred += u32::from(ruling == Ruling::Deferred);
@@ -122,13 +123,13 @@ impl<'a> Settlement<'a> {
     fn requested_move(&self, request: StandingRequest, member: &Member) -> Option<Standing> {
         let hot = &member.hot;
         let to = hot.standing.after(request.standing?, hot.probation_left == 0);
-        if to != hot.standing && judgement_applies(member, self.meta.settled) { Some(to) } else { None }
+        if to != hot.standing && judgement_applies(member, self.settled) { Some(to) } else { None }
     }
 
     /// Whether any member that was held before this round is still held after it.
     fn continues_hold(&self, requests: &[StandingRequest]) -> bool {
         let is_still_held = |request: StandingRequest, member: &Member| {
-            let is_judged = request.standing.is_some() && judgement_applies(member, self.meta.settled);
+            let is_judged = request.standing.is_some() && judgement_applies(member, self.settled);
             let is_to_be_excluded = self.requested_move(request, member).is_some_and(Standing::is_excluded);
             !is_judged || is_to_be_excluded || member.stays_held()
         };
@@ -148,7 +149,7 @@ impl<'a> Settlement<'a> {
     ) {
         let mut pending_ban = None;
         let is_postponed = request.is_ban() && ruling != Ruling::Allowed;
-        if is_postponed && self.meta.level.has(Feature::PendingBans) {
+        if is_postponed && self.level.has(Feature::PendingBans) {
             let has_policy_forgotten = request.is_pending || self.clears_memory(at, answer);
             if has_policy_forgotten {
                 pending_ban = Some(PendingBan { rounds: request.rounds, reason: request.reason });
@@ -172,7 +173,11 @@ impl<'a> Settlement<'a> {
 
         // The change is the XOR of before and after, so it equals `before` when the result is all zeros.
         let mut before = Vec::with_capacity(bytes);
-        self.ban.memory.read_rows([member.profile.summary().number].into_iter(), bytes, &mut before);
+        self.policies.slot(Slot::Ban).memory.read_rows(
+            [member.profile.summary().number].into_iter(),
+            bytes,
+            &mut before,
+        );
         let had_memory = before.iter().any(|byte| *byte != 0);
         let is_zero_afterwards = answer.memory_change.get(at * bytes..(at + 1) * bytes) == Some(&before);
         had_memory && is_zero_afterwards

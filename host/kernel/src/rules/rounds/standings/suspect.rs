@@ -27,18 +27,18 @@ impl State {
             return false;
         }
         let mut members = self.queued().map(|(_, member)| member).enumerate();
-        members.any(|(at, member)| can_recover(member, report.presence(at), self.meta.level))
+        members.any(|(at, member)| can_recover(member, report.presence(at), self.settings.level))
     }
 }
 
 impl Settlement<'_> {
     /// Applies the ban policy's decisions about members that [can recover](can_recover), except for penalties.
     pub(super) fn apply_recoveries(&mut self, effects: &mut Effects) {
-        if !self.meta.level.has(Feature::RecoveryInSuspectRounds) {
+        if !self.level.has(Feature::RecoveryInSuspectRounds) {
             return;
         }
-        if self.meta.level.has(Feature::AnswerClearsStrikes) {
-            self.drop_answered_strikes(effects);
+        if self.level.has(Feature::AnswerClearsStrikes) {
+            self.drop_answered_strikes();
         }
         let Some(answer) = self.checked_judgement() else { return };
 
@@ -50,7 +50,7 @@ impl Settlement<'_> {
 
             // The policy is not told that the round is suspect, so the host drops what such a round must not do.
             let is_penalty = is_worse(request.standing, member.hot.standing) || *strikes > member.hot.strikes;
-            let is_recovery = can_recover(member, member.hot.presence, self.meta.level) && !is_penalty;
+            let is_recovery = can_recover(member, member.hot.presence, self.level) && !is_penalty;
             if !is_recovery {
                 self.record.note_ignored(member, request.standing, request.is_pending, *strikes);
                 continue;
@@ -66,9 +66,9 @@ impl Settlement<'_> {
         }
 
         // For all other members, the policy must not remember that this round took place.
-        let Self { rows, ban, .. } = self;
+        let Self { rows, policies, .. } = self;
         let was_judged = |member: &Member| judged.contains(&member.profile.summary().number);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, was_judged, effects);
+        apply_memory_change(Slot::Ban, policies, &answer, rows, was_judged);
     }
 }
 

@@ -12,7 +12,7 @@ impl State {
     pub(crate) fn legacy_file_entry(&self, key: &FileKey, now: &FileEntry) -> Option<FileEntry> {
         let (effective, is_same) = match key {
             FileKey::Setting(name) => {
-                let (_, text) = self.meta.file_settings.iter().find(|(stored, _)| stored == name)?;
+                let (_, text) = self.settings.file_settings.iter().find(|(stored, _)| stored == name)?;
                 (FileValue::Setting(text.clone()), false)
             }
             FileKey::Policy(slot) => {
@@ -35,10 +35,10 @@ impl State {
     /// leave all keys out, so only the founder's seat can show a deletion.
     pub(crate) fn is_legacy_edit(&self, node: NodeId, key: &FileKey, now: &FileEntry, in_cluster: &FileValue) -> bool {
         let before = self.legacy_file_entry(key, now).unwrap_or_default();
-        if before.written == now.written || self.slots.iter().all(|slot| slot.row.file_policy.is_none()) {
+        if before.written == now.written || self.policies.slots.iter().all(|slot| slot.row.file_policy.is_none()) {
             return false;
         }
-        let is_founder = self.meta.seats.iter().any(|row| row.seat == Seat(0) && row.holder.node == node);
+        let is_founder = self.group.seats.iter().any(|row| row.seat == Seat(0) && row.holder.node == node);
         now.written != FileValue::Absent || is_founder && before.effective == *in_cluster
     }
 
@@ -47,13 +47,13 @@ impl State {
     /// settings are only stored, so that later changes of the file apply.
     pub(crate) fn follows_file(&self) -> bool {
         !self.has(Feature::ConfigFileOwner)
-            || self.meta.file_owner.is_some() && self.meta.file_owner == self.only_super()
+            || self.settings.file_owner.is_some() && self.settings.file_owner == self.only_super()
     }
 
     /// Settings that changed in a config file since it was last read. A setting that was removed returns to its
     /// default.
     pub(crate) fn changed_file_settings(&self, file_settings: &[SettingChange]) -> Vec<SettingChange> {
-        differences(&self.meta.file_settings, &normalize(file_settings))
+        differences(&self.settings.file_settings, &normalize(file_settings))
     }
 
     /// Applies the changes of the config file since it was last read.
@@ -69,8 +69,8 @@ impl State {
 
         let current = normalize(file_settings);
         if !self.follows_file() {
-            self.meta.file_owner = self.only_super();
-            self.meta.file_settings = current;
+            self.settings.set_file_owner(self.only_super());
+            self.settings.note_file_settings(current);
             return Ok(Reply::Changed { count: 0 });
         }
 
@@ -80,7 +80,7 @@ impl State {
         }
 
         let reply = self.change_settings(&changes, decision, effects)?;
-        self.meta.file_settings = current;
+        self.settings.note_file_settings(current);
         Ok(reply)
     }
 }

@@ -69,7 +69,7 @@ impl Group {
     }
 
     fn seat(&mut self, size: usize) {
-        let index = self.world.state.meta.applied.0;
+        let index = self.world.state.group.applied.0;
         self.world.apply(testing::update_supers(index, (0..size).map(super_of).collect(), START_MS)).reply.unwrap();
     }
 
@@ -80,7 +80,7 @@ impl Group {
 
     fn stage(&mut self, number: u64) -> PolicyUpload {
         let policy = self.policy(number);
-        let seats = Vec::from_iter(self.world.state.meta.seats.iter().map(|row| row.seat.0));
+        let seats = Vec::from_iter(self.world.state.group.seats.iter().map(|row| row.seat.0));
         for command in policy.staging(&seats, START_MS) {
             self.world.apply_quickly(command).reply.unwrap();
         }
@@ -438,7 +438,7 @@ fn the_history_is_bounded_and_a_deletion_stays_a_return() {
     let mut sizes = BTreeSet::new();
     for number in 2..2 * FILE_VERSIONS as u64 {
         group.edit(0, number);
-        sizes.insert(minicbor::to_vec(&group.world.state.meta.config_files).unwrap().len());
+        sizes.insert(minicbor::to_vec(&group.world.state.settings.config_files).unwrap().len());
     }
     assert!(sizes.len() <= FILE_VERSIONS);
 

@@ -3,9 +3,9 @@
 //! Their ends are stored as rounds. So a new length of rounds moves each end to the round that keeps its time. Only the
 //! limit `guardrails.ban_rounds_max` then cuts one short.
 
-use crate::model::members::Member;
+use crate::model::members::{Member, PendingBan};
 use crate::model::standing::BanTerms;
-use crate::{Effects, Feature, Meta, Move, RoundId, Standing, State};
+use crate::{Feature, FeatureLevel, Move, RoundId, Settings, Standing, State};
 
 /// The nearest number of rounds of `new_ms` that takes as long as `rounds` of `old_ms`. Only 0 becomes 0.
 pub(crate) fn rounds_of_same_time(rounds: u64, old_ms: u64, new_ms: u64) -> u64 {
@@ -13,11 +13,9 @@ pub(crate) fn rounds_of_same_time(rounds: u64, old_ms: u64, new_ms: u64) -> u64 
     nearest.max(rounds.min(1))
 }
 
-impl Meta {
-    /// The [`Move::interval_ms`] for a standing that lasts through the round `until`; 0 means that it has no end.
-    pub(crate) fn interval_of_move(&self, until: RoundId) -> Option<u64> {
-        if until > RoundId(0) && self.level.has(Feature::TimedBans) { Some(self.settings.interval_ms) } else { None }
-    }
+/// The [`Move::interval_ms`] for a standing that lasts through the round `until`; 0 means that it has no end.
+pub(crate) fn interval_of_move(until: RoundId, level: FeatureLevel, settings: &Settings) -> Option<u64> {
+    if until > RoundId(0) && level.has(Feature::TimedBans) { Some(settings.interval_ms) } else { None }
 }
 
 impl Member {
@@ -41,48 +39,43 @@ impl Member {
 
 impl State {
     /// Prepares bans and suspensions for rounds that take `new_ms` after the round `settled`.
-    pub(crate) fn keep_ban_lengths(&mut self, settled: RoundId, new_ms: u64, effects: &mut Effects) {
-        let old_ms = self.meta.settings.interval_ms;
+    pub(crate) fn keep_ban_lengths(&mut self, settled: RoundId, new_ms: u64) {
+        let old_ms = self.settings.active.interval_ms;
         if old_ms == new_ms || !self.has(Feature::TimedBans) {
             return;
         }
 
-        for (node, member) in self.members.iter_mut() {
+        for member in self.members.values_mut() {
             if member.imposed_standing() == Standing::Banned && member.profile.ban_terms.is_none() {
                 member.profile.ban_terms = Some(member.ban_terms(old_ms));
-                effects.store_profile(*node, member);
             }
 
             let hot = &mut member.hot;
             if hot.until > settled {
                 hot.until = settled.plus(rounds_of_same_time(hot.until.since(settled), old_ms, new_ms));
-                effects.store_hot(member.profile.number);
             }
-            if let Some(pending) = &mut hot.pending_ban {
+            if let Some(pending) = hot.pending_ban {
                 let rounds = rounds_of_same_time(pending.rounds.into(), old_ms, new_ms);
-                pending.rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
-                effects.store_hot(member.profile.number);
+                hot.pending_ban = Some(PendingBan { rounds: u32::try_from(rounds).unwrap_or(u32::MAX), ..pending });
             }
         }
     }
 
     /// Shortens bans and suspensions to the longest ban that the settings allow.
-    pub(crate) fn shorten_bans(&mut self, effects: &mut Effects) {
-        let interval_ms = self.meta.settings.interval_ms;
-        let latest = self.meta.settled.plus(self.meta.settings.longest_ban_rounds());
+    pub(crate) fn shorten_bans(&mut self) {
+        let interval_ms = self.settings.active.interval_ms;
+        let latest = self.rounds.settled.plus(self.settings.active.longest_ban_rounds());
         let stores_terms = self.has(Feature::TimedBans);
 
-        for (node, member) in self.members.iter_mut().filter(|(_, member)| member.hot.until > latest) {
+        for member in self.members.values_mut().filter(|member| member.hot.until > latest) {
             if stores_terms && member.imposed_standing() == Standing::Banned {
                 let terms = member.ban_terms(interval_ms);
                 let cut_ms = member.hot.until.since(latest).saturating_mul(interval_ms);
                 member.profile.ban_terms =
                     Some(BanTerms { length_ms: terms.length_ms.saturating_sub(cut_ms), ..terms });
-                effects.store_profile(*node, member);
             }
 
             member.hot.until = latest;
-            effects.store_hot(member.profile.number);
         }
     }
 }

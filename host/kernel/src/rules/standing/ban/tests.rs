@@ -21,7 +21,7 @@ fn ban(names: &[&str]) -> Operation {
 }
 
 fn banned(world: &World) -> [bool; 3] {
-    NAMES.map(|name| world.state.members.get(&node(name)).unwrap().is_banned(world.state.meta.settled))
+    NAMES.map(|name| world.state.members.get(&node(name)).unwrap().is_banned(world.state.rounds.settled))
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn several_members_are_banned_with_one_line_in_the_change_log() {
 
     let subject = |write: &RowWrite| if let RowWrite::Change(change) = write { change.about() } else { None };
     let subjects: Vec<_> = outcome.writes.iter().filter_map(subject).collect();
-    assert_eq!(subjects, [ChangeSubject::BanSeveral { members: 2, until: world.state.meta.settled.plus(5) }]);
+    assert_eq!(subjects, [ChangeSubject::BanSeveral { members: 2, until: world.state.rounds.settled.plus(5) }]);
     assert_eq!(outcome.writes.iter().filter(|write| matches!(write, RowWrite::Ban(_))).count(), 2);
     assert!(outcome.events.iter().any(|event| matches!(event, ClusterEvent::Disconnect(nodes) if nodes.len() == 2)));
 }
@@ -94,7 +94,7 @@ fn lift(world: &mut World, name: &str, since: RoundId) -> usize {
 #[test]
 fn a_lift_of_a_policy_clears_the_last_bans_that_it_gave_since_the_round() {
     let mut world = cluster_with_ban(FeatureLevel::NEWEST);
-    let round = world.state.meta.settled;
+    let round = world.state.rounds.settled;
     serve(&mut world);
     end_probation(&mut world);
     world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
@@ -137,7 +137,7 @@ fn a_last_ban_from_before_an_upgrade_is_found_only_during_its_probation() {
 fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
     let mut world = cluster_with_ban(FeatureLevel(14));
     serve(&mut world);
-    let since = world.state.meta.settled;
+    let since = world.state.rounds.settled;
     let hot = &mut world.state.members.get_mut(&node("A")).unwrap().hot;
     hot.held_by = Some(policy(BANNING));
     hot.held_at = since;
@@ -145,7 +145,7 @@ fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
     let lift = Operation::LiftPolicy { policy: policy(BANNING), since };
     let reply = world
         .state
-        .apply(crate::LogIndex(world.state.meta.applied.0 + 1), &crate::testing::operate(lift, "wrong", world.now_ms))
+        .apply(crate::LogIndex(world.state.group.applied.0 + 1), &crate::testing::operate(lift, "wrong", world.now_ms))
         .reply;
     assert_eq!((reply, last_ban(&world)), (Ok(Reply::Changed { count: 1 }), None));
 }
@@ -153,11 +153,11 @@ fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
 #[test]
 fn only_a_served_ban_of_a_policy_is_remembered_and_a_lift_forgets_it() {
     let mut world = cluster_with_ban(FeatureLevel::NEWEST);
-    let origin = Some(BanOrigin { policy: policy(BANNING), round: world.state.meta.settled });
+    let origin = Some(BanOrigin { policy: policy(BANNING), round: world.state.rounds.settled });
     assert_eq!(last_ban(&world), None);
 
     serve(&mut world);
-    let served = Some(LastBan { length_ms: 4 * world.state.meta.settings.interval_ms, end_ms: world.now_ms, origin });
+    let served = Some(LastBan { length_ms: 4 * world.state.settings.active.interval_ms, end_ms: world.now_ms, origin });
     assert_eq!(last_ban(&world), served);
 
     world.operate("abuse", ban(&["A"])).reply.unwrap();

@@ -2,7 +2,7 @@
 
 use crate::model::members::Member;
 use crate::model::policies::Slot;
-use crate::{Effects, Feature, FeatureLevel, State};
+use crate::{Feature, FeatureLevel, State};
 
 impl State {
     pub(crate) fn held_last(&self) -> impl Fn(&Member) -> bool + use<> {
@@ -14,7 +14,7 @@ impl State {
     }
 
     /// Call this when the feature level has risen from `from`. A hold that has begun then lasts.
-    pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel, effects: &mut Effects) {
+    pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel) {
         if from.has(Feature::LastingHolds) || !self.has(Feature::LastingHolds) {
             return;
         }
@@ -22,7 +22,6 @@ impl State {
         let was_held_last = self.held_last();
         for member in self.members.values_mut().filter(|member| was_held_last(member)) {
             member.hot.is_held = true;
-            effects.store_hot(member.profile.number);
         }
     }
 }

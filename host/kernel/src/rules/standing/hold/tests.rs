@@ -131,7 +131,7 @@ fn a_hold_ends_when_an_operator_decides() {
 #[test]
 fn an_outage_of_the_supers_ends_no_hold() {
     let mut world = with_hold();
-    let mut rows: Vec<_> = world.state.members.values().map(|it| (it.profile.number, it.hot.clone())).collect();
+    let mut rows: Vec<_> = world.state.members.values().map(|it| (it.profile.number, (*it.hot).clone())).collect();
     let (_, hot) = rows.iter_mut().find(|(_, hot)| hot.is_held).unwrap();
     hot.queue_state = QueueState::Out;
     hot.absence = Absence::RemovedBySupers;
@@ -156,7 +156,7 @@ fn followers_that_return_with_a_dead_service_need_no_approval() {
     let mut world = cluster("careful-streak:2,3,5,60", 12);
     for dead in 1..=10 {
         for _ in 0..100 {
-            let settled = world.state.meta.settled;
+            let settled = world.state.rounds.settled;
             let served = world.state.members.iter().filter(|(_, it)| it.ban(settled).is_some_and(|ban| ban.is_over));
             for member in served.map(|(node, _)| name(*node)).collect::<Vec<_>>() {
                 world.apply(Command::Join(world.join(&member))).reply.unwrap();

@@ -101,10 +101,10 @@ pub async fn page_uptimes(
 /// Without `keys`, it reads all members.
 async fn read(app: &App, freshness: Freshness, keys: Option<KeyList>) -> Result<ReadResponse<PageUptimes>, Problem> {
     let (members, stamp_ms) = match keys {
-        Some(keys) => app.read(freshness, move |state| (Members::of(&keys, state), state.meta.stamp_ms)).await?.body,
+        Some(keys) => app.read(freshness, move |state| (Members::of(&keys, state), state.clock.stamp_ms)).await?.body,
         None => {
             let all = Members::default();
-            app.fold_members(freshness, all, Members::add, |all, state| (all, state.meta.stamp_ms)).await?.body
+            app.fold_members(freshness, all, Members::add, |all, state| (all, state.clock.stamp_ms)).await?.body
         }
     };
 

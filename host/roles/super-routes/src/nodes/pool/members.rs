@@ -45,13 +45,13 @@ impl Members {
     pub fn of(state: &State) -> Self {
         let check = active_transport(state);
         let in_pool = state.pool().into_iter().filter_map(|entry| Row::new(entry, check, state)).collect();
-        let cluster = state.ancestors().first().unwrap_or(&state.meta.cluster.genesis).to_string();
+        let cluster = state.ancestors().first().unwrap_or(&state.group.cluster.genesis).to_string();
 
         let mut members = Self { cluster, in_pool, others: Vec::new() };
         // A pass shows that the check and the supers work, so a failure is the member's own.
         let has_pass = members.in_pool.iter().any(|row| !row.is_old);
         for (node, member) in state.members.iter() {
-            let is_unfit = member.is_banned(state.meta.settled) || has_pass && state.has_failing_service(member);
+            let is_unfit = member.is_banned(state.rounds.settled) || has_pass && state.has_failing_service(member);
             if !is_unfit && !members.is_in_pool(node) {
                 members.others.extend(Candidate::new(node, member, state));
             }
@@ -136,7 +136,7 @@ impl Candidate {
             is_pending: service.approved.is_some()
                 && service.spot.is_none()
                 && state.check_mode() != CheckMode::Off
-                && state.meta.settled.since(service.since) < PASS_ROUNDS,
+                && state.rounds.settled.since(service.since) < PASS_ROUNDS,
         })
     }
 

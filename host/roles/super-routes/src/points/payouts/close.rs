@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use api::problem::Problem;
+use api::sentences::Sentence as _;
 use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutView};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -79,7 +80,8 @@ pub async fn close(
 /// leader may have started at the same moment.
 async fn wait_for_validators(app: &App) -> Result<(), Problem> {
     let freshness = app.await_linearizable().await?;
-    let reporting = app.read(freshness, |state| state.statement_rounds().map(|_| state.validators.keys())).await?.body;
+    let reporting =
+        app.read(freshness, |state| state.statement_rounds().map(|_| state.records.validators.keys())).await?.body;
     if let Some(validators) = reporting {
         app.part.audit_reports.wait_for_first(&validators).await;
     }
@@ -175,7 +177,7 @@ fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
     if decimals > MAX_DECIMALS {
         return Err(bad_field("decimals", format!("a currency has at most {MAX_DECIMALS}")));
     }
-    Price::new(basis, text, Decimals::new(decimals)).map(Some).map_err(|error| bad_field(field, error))
+    Price::new(basis, text, Decimals::new(decimals)).map(Some).map_err(|error| bad_field(field, error.sentence()))
 }
 
 async fn preview(

@@ -51,7 +51,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
         check_time(state, until_ms)?;
         let balances = positive_balances(state);
         let history = part.store.earnings_reader().map_err(store_failed)?;
-        Ok((history, state.payouts.len() as u32, balances, state.has_recovered_only_after(until_ms)))
+        Ok((history, state.ledger.payouts.len() as u32, balances, state.has_recovered_only_after(until_ms)))
     })?;
 
     let earners: Vec<_> =
@@ -103,12 +103,12 @@ fn refusal(why: &str, hint: &str) -> Problem {
 
 fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
     // History is complete only up to the cluster's time. The kernel checks this too, but at a later time.
-    if until_ms > state.meta.stamp_ms {
-        return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
+    if until_ms > state.clock.stamp_ms {
+        return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.clock.stamp_ms }).into());
     }
 
     // A payout that was returned as a whole has paid nothing, so its period can be closed again.
-    let paid = state.payouts.values().filter(|payout| payout.has_paid());
+    let paid = state.ledger.payouts.values().filter(|payout| payout.has_paid());
     let Some(last) = paid.max_by_key(|payout| ordered_end_ms(state, payout)) else { return Ok(()) };
 
     let end_ms = ordered_end_ms(state, last);
@@ -122,7 +122,7 @@ fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
 }
 
 fn ordered_end_ms(state: &Cluster, payout: &Payout) -> u64 {
-    state.meta.ordered_ms(payout.index, payout.end_ms())
+    state.clock.ordered_ms(payout.index, payout.end_ms())
 }
 
 /// Refuses a cut-off if the income since then is not known exactly.

@@ -24,7 +24,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
     }
 
     let own_words = words(&payout.name);
-    if let Some(other) = state.payouts.values().rev().find(|other| words(&other.name) == own_words) {
+    if let Some(other) = state.ledger.payouts.values().rev().find(|other| words(&other.name) == own_words) {
         let text = format!("The name looks like that of the payout {}, but this closes another one.", other.name);
         warnings.push(PayoutWarning::new(Code::SimilarName, text));
     }

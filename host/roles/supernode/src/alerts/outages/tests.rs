@@ -148,7 +148,7 @@ fn the_alert_has_the_time_at_which_most_of_the_group_failed() {
     cluster.down.insert(provider[0]);
     (0..3).for_each(|_| assert_eq!(settle(&mut cluster), []));
 
-    let since = format_utc(cluster.state.meta.settled_ms);
+    let since = format_utc(cluster.state.rounds.settled_ms);
     cluster.down.extend(provider);
     (0..2).for_each(|_| assert_eq!(settle(&mut cluster), []));
     let alerts = settle(&mut cluster);

@@ -24,8 +24,8 @@ const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, valu
 /// A cluster of four members whose slot has a component.
 fn state(mode: &str) -> State {
     let mut state = TestCluster::new(Settings::default(), 4).state;
-    state.meta.settings.set("checks.mode", mode).unwrap();
-    let [.., check] = &mut state.slots;
+    state.settings.for_test().active.set("checks.mode", mode).unwrap();
+    let [.., check] = &mut state.policies.for_test().slots;
     check.row.active = Some(Digest::of(b"check"));
     state
 }
@@ -39,7 +39,7 @@ fn round(state: &State, number: u64, seats: &[[Verdict; 4]]) -> CheckedRound {
     };
     let seats = (0..).map(Seat).zip(seats.iter().map(columns)).collect();
     let checks = CheckReport { policy: state.slot(Slot::Check).row.active, seats, ..CheckReport::default() };
-    CheckedRound { round: RoundId(number), queue: state.queue.clone(), is_suspect: false, checks }
+    CheckedRound { round: RoundId(number), queue: state.members.queue.clone(), is_suspect: false, checks }
 }
 
 /// The alerts after two such rounds, without that about the pool, which is always empty here.
@@ -69,8 +69,8 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
 fn an_empty_slot_is_an_alert_only_while_checks_are_on_and_rounds_have_begun() {
     for (mode, settled, expected) in [("off", 1, &[][..]), ("enforce", 0, &[]), ("enforce", 1, &["check_missing"])] {
         let mut state = state(mode);
-        state.meta.settled = RoundId(settled);
-        let [.., check] = &mut state.slots;
+        state.rounds.for_test().settled = RoundId(settled);
+        let [.., check] = &mut state.policies.for_test().slots;
         check.row.active = None;
         let alerts = CheckWatch::default().update(&state, None).alerts();
         assert_eq!(alerts.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), expected);
@@ -123,7 +123,7 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
     let mut row = state.policies.values().next().unwrap().clone();
     row.description.reasons =
         ["answered {number} for /old.iso", "answered {number} for /new.iso"].map(String::from).into();
-    state.policies.insert(Digest::of(b"check"), row);
+    state.policies.for_test().by_digest.insert(Digest::of(b"check"), row);
 
     let missing = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 404 };
     let old_file = [missing, missing, missing, Verdict { reason: 1, ..PASSED }];
@@ -147,7 +147,7 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
 
     summaries(&state, &[old_file]);
     assert_eq!(summaries(&state, &[new_file]), alert);
-    let [.., check] = &mut state.slots;
+    let [.., check] = &mut state.policies.for_test().slots;
     check.row.active = Some(Digest::of(b"corrected"));
     assert!(summaries(&state, &[new_file]).is_empty());
 }
@@ -157,7 +157,7 @@ fn a_super_that_all_mirrors_refuse_is_named_and_no_file_is_blamed() {
     let mut state = state("enforce");
     let mut row = state.policies.values().next().unwrap().clone();
     row.description.reasons = (1..=8).map(|number| format!("answered {{number}} for /{number}.iso")).collect();
-    state.policies.insert(Digest::of(b"check"), row);
+    state.policies.for_test().by_digest.insert(Digest::of(b"check"), row);
 
     // If the check also requests a page, a pass names no file.
     for names_file in [true, false] {
@@ -188,7 +188,7 @@ fn each_further_changed_file_is_a_new_problem_and_ends_no_earlier_one() {
     let mut state = state("enforce");
     let mut row = state.policies.values().next().unwrap().clone();
     row.description.reasons = (1..=12).map(|number| format!("answered {{number}} for /{number}.iso")).collect();
-    state.policies.insert(Digest::of(b"check"), row);
+    state.policies.for_test().by_digest.insert(Digest::of(b"check"), row);
 
     let mut watch = CheckWatch::default();
     let mut before: Vec<Alert> = Vec::new();
@@ -214,7 +214,7 @@ fn after_a_restart_only_its_own_file_ends_the_alert_about_a_changed_file() {
     let mut row = state.policies.values().next().unwrap().clone();
     row.description.reasons =
         ["answered {number} for /old.iso", "answered {number} for /new.iso"].map(String::from).into();
-    state.policies.insert(Digest::of(b"check"), row);
+    state.policies.for_test().by_digest.insert(Digest::of(b"check"), row);
 
     let [old_file, new_file] = [1, 2].map(|reason| [Verdict { reason, ..PASSED }; 4]);
     let mut watch = CheckWatch::default();
@@ -237,7 +237,7 @@ fn a_super_without_results_may_still_have_void_checks_until_it_is_removed() {
         |state: &State| CheckWatch::default().update(state, Some(&checked)).answer(AlertCode::ChecksVoid, &name);
 
     assert_eq!(answer(&state), Answer::Unknown);
-    state.meta.seats.clear();
+    state.group.for_test().seats.clear();
     assert_eq!(answer(&state), Answer::Absent);
 }
 
@@ -278,7 +278,7 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         (ExcuseKind::Patience, None, false),
     ] {
         let mut state = state("enforce");
-        let member = state.members.values_mut().next().unwrap();
+        let member = state.members.for_test().by_key.values_mut().next().unwrap();
         let facts = RoundFacts { excuse: Some(Excuse { kind, until: None }), ..RoundFacts::default() };
         member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
         let failure = Failure {
@@ -305,7 +305,7 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
 /// The alert about one of nine nodes, whose checks are void for this reason.
 fn ungraded_alert(reason: HostReason) -> Alert {
     let mut state = TestCluster::new(Settings::default(), 9).state;
-    state.meta.settings.set("checks.mode", "observe").unwrap();
+    state.settings.for_test().active.set("checks.mode", "observe").unwrap();
     let mut columns = CheckColumns::unchecked(9);
     (1..9).for_each(|at| columns.set(at, PASSED.into()));
     columns.set(0, Verdict::from(reason).into());

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use api::kinds::ConcernKind;
+use api::sentences::Sentence as _;
 use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
 use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, PolicyRow, Reward, Slot};
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
@@ -67,7 +68,7 @@ fn gather_last_round(
     state: &State,
     policy: Digest,
 ) -> Result<Option<Rehearsal>, StoreError> {
-    let settled = state.meta.settled.0;
+    let settled = state.rounds.settled.0;
     for round in (settled.saturating_sub(SEARCHED_ROUNDS)..=settled).rev().map(RoundId) {
         let (Some(record), Some(settle)) = (store.round(round)?, store.settlement(round)?) else { break };
         if settle.report.guard_result.is_suspect() {
@@ -128,7 +129,7 @@ impl Rounds {
             concerns.push(PolicyConcern::new(ConcernKind::Other, change.to_string()));
         }
         let unreadable = self.state.unreadable_numbers(&self.digest);
-        concerns.extend(unreadable.iter().map(|number| PolicyConcern::new(ConcernKind::Other, number.to_string())));
+        concerns.extend(unreadable.iter().map(|number| PolicyConcern::new(ConcernKind::Other, number.sentence())));
 
         let past_rounds = Some(self.last_round.is_some().into());
         (concerns, Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None })
@@ -142,8 +143,9 @@ impl Rounds {
 
         let round = self.last_round.clone().or_else(|| Rehearsal::without_observations(&self.state, self.digest));
         let Some(round) = round else { return Ok(None) };
-        let meta = &self.state.meta;
-        Ok(round.tariff(policy)?.and_then(|requested| FeeChange::between(&meta.tariff, &requested, &meta.settings)))
+        Ok(round.tariff(policy)?.and_then(|requested| {
+            FeeChange::between(&self.state.policies.tariff, &requested, &self.state.settings.active)
+        }))
     }
 }
 
@@ -181,7 +183,7 @@ fn run_on_records(
             SigningConcern::RefusesMost { .. } => ConcernKind::RefusesMost,
             SigningConcern::NoVerdict(_) | SigningConcern::NoRecords => ConcernKind::NoResult,
         };
-        PolicyConcern::new(kind, concern.to_string())
+        PolicyConcern::new(kind, concern.sentence())
     });
     (concerns.collect(), Rehearsed { records: Some(tried), ..Rehearsed::default() })
 }
@@ -268,7 +270,8 @@ mod tests {
         policy.is_paying = is_paying;
 
         let digest = state.slot(Slot::Reward).row.active.unwrap();
-        let last_round = Rehearsal::gather(&state, digest, &testing::report(&state, |_| Presence::Up), &state.queue);
+        let last_round =
+            Rehearsal::gather(&state, digest, &testing::report(&state, |_| Presence::Up), &state.members.queue);
         let rounds = Rounds { slot: Slot::Reward, digest, state, last_round };
 
         let slow = SlowPolicy { policy, calls: AtomicUsize::new(0), is_late };

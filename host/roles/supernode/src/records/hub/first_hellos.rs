@@ -46,7 +46,7 @@ impl FirstHellos {
 impl Hub {
     /// Begins the wait for the validators' hellos. The state must be current.
     pub(crate) fn note_working_group(&self) {
-        self.inner.first_hellos.start(self.inner.group.read(|state| state.validators.keys()));
+        self.inner.first_hellos.start(self.inner.group.read(|state| state.records.validators.keys()));
     }
 
     /// Waits until this super may change the set of validators.

@@ -27,7 +27,7 @@ impl Hub {
         }
 
         group.read(|state| {
-            let cluster = &state.meta.cluster;
+            let cluster = &state.group.cluster;
             if is_sign || state.missing_rounds().any(|missing| missing.validator == node) {
                 format!(
                     "this super belongs to {cluster}, which has lost history; its operator must run {}",

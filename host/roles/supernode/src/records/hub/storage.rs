@@ -47,7 +47,7 @@ impl Hub {
     /// Forgets what the validator reported on an earlier stream, because it may have another disk.
     pub(super) fn begin_reports(&self, node: NodeId, hello: &ValidatorHello) {
         let (connected_at, set) =
-            self.inner.group.read(|state| (state.meta.records.sealed_at, state.validators.keys()));
+            self.inner.group.read(|state| (state.records.counters.sealed_at, state.records.validators.keys()));
         let holdings = hello.holdings.clone();
         let report = StorageReport { holdings, connected_at, is_connected: true };
 
@@ -111,7 +111,8 @@ impl Hub {
         };
 
         let saved = directory.record_facts().sets;
-        let conflicts = self.inner.group.read(|state| KeyConflict::between(state.validators.earlier_sets(), &saved));
+        let conflicts =
+            self.inner.group.read(|state| KeyConflict::between(state.records.validators.earlier_sets(), &saved));
         if let Some(conflict) = conflicts.first() {
             tracing::warn!(
                 validator = %node, set = %conflict.set, %signer,
@@ -244,7 +245,7 @@ impl Hub {
 /// The new facts in a directory of an earlier incarnation. An import can also bring a directory of the current one,
 /// whose supers must not remain trusted after their removal.
 fn earlier_facts(state: &State, directory: &Directory) -> Option<RecordFacts> {
-    let cluster = &state.meta.cluster;
+    let cluster = &state.group.cluster;
     if !same_cluster_id(&directory.cluster, &cluster.id) || directory.cluster == cluster.to_string() {
         return None;
     }
@@ -262,7 +263,7 @@ mod tests {
     #[test]
     fn keys_of_the_current_incarnation_make_no_super_trusted() {
         let mut state = State::default();
-        state.meta.cluster = testing::cluster_id();
+        state.group.for_test().cluster = testing::cluster_id();
 
         let removed = NodeKey::from_seed(&[1; 32]).id();
         let mut directory = Directory::of(&state, 0);
@@ -274,7 +275,7 @@ mod tests {
         });
         assert_eq!(earlier_facts(&state, &directory), None);
 
-        state.meta.cluster.genesis = Genesis([8; 16]);
+        state.group.for_test().cluster.genesis = Genesis([8; 16]);
         assert!(earlier_facts(&state, &directory).unwrap().past.supers.contains(&removed));
     }
 }

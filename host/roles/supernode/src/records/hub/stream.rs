@@ -88,16 +88,16 @@ impl ValidatorStream {
     }
 
     fn send_setup(&mut self, state: &State) -> bool {
-        let settings = &state.meta.settings;
+        let settings = &state.settings.active;
         let policies = signing_policies(state);
         let setup =
-            Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
-        let fee = RecordFee::of(&state.meta.tariff);
+            Some((state.validators_tag(), state.settings.version, policies.clone(), state.group.membership_index));
+        let fee = RecordFee::of(&state.policies.tariff);
         let active_policy = state.slot(Slot::Signing).row.active;
         if self.sent.setup == setup
             && self.sent.active_policy == active_policy
             && self.sent.fee == fee
-            && self.sent.past == state.validators.past
+            && self.sent.past == state.records.validators.past
         {
             return true;
         }
@@ -105,7 +105,7 @@ impl ValidatorStream {
         self.sent.setup = setup;
         self.sent.active_policy = active_policy;
         self.sent.fee = fee;
-        self.sent.past.clone_from(&state.validators.past);
+        self.sent.past.clone_from(&state.records.validators.past);
 
         self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
             validators: Validators {
@@ -113,14 +113,14 @@ impl ValidatorStream {
                 past: None,
                 limits: None,
                 restore_end: None,
-                ..state.validators.clone()
+                ..state.records.validators.clone()
             },
             quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
             collect_timeout_ms: settings.turn_ms,
             limits: settings.policy_limits(),
             policies,
             active_policy,
-            keys_changed_at: state.meta.keys_changed_at.unwrap_or_default(),
+            keys_changed_at: state.records.keys_changed_at.unwrap_or_default(),
         })))
     }
 
@@ -134,7 +134,7 @@ impl ValidatorStream {
                 continue;
             }
             let Some(row) = state.policies.get(&digest) else { continue };
-            let Some(component) = state.components.get(&row.component) else { continue };
+            let Some(component) = state.policies.components.get(&row.component) else { continue };
 
             let config = row.config.clone();
             let wasi_answers = row.description.wasi_answers();
@@ -158,7 +158,7 @@ impl ValidatorStream {
     }
 
     fn send_batches(&mut self, state: &State, shared: &mut SharedBatches) -> bool {
-        self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
+        self.sent.batches.retain(|(batch, _)| state.records.index.pending.contains(batch));
         for batch in state.open_batches() {
             if self.sent.batches.contains(&(batch.number, batch.attempt)) {
                 continue;
@@ -178,23 +178,25 @@ impl ValidatorStream {
 
     fn send_seals(&mut self, state: &State) -> bool {
         let from = self.sent.sealed;
-        if state.meta.records.sealed_at <= from {
+        if state.records.counters.sealed_at <= from {
             return true;
         }
 
         let new_seals: Vec<(LogIndex, u64)> =
-            state.record_index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
+            state.records.index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
         // Send only the last `MAX_SENT_SEALS` batches, and only if the state still has their records. The validator
         // fetches the others from other validators.
         for (at, number) in new_seals.iter().skip(new_seals.len().saturating_sub(MAX_SENT_SEALS)) {
-            let Some(batch) = state.batches.get(number).filter(|batch| !batch.records.is_empty()) else { continue };
+            let Some(batch) = state.records.batches.get(number).filter(|batch| !batch.records.is_empty()) else {
+                continue;
+            };
             if !self.send(ToValidator::Sealed(Box::new(Batch::clone(batch)))) {
                 return false;
             }
             self.sent.sealed = *at;
         }
 
-        self.sent.sealed = state.meta.records.sealed_at;
+        self.sent.sealed = state.records.counters.sealed_at;
         true
     }
 }

@@ -82,7 +82,7 @@ impl Supernode {
     /// queue, and nothing else.
     fn check_version(&mut self, node: NodeId, version: ProtocolVersion) {
         let accept = self.group.read(|state| {
-            let accept = &state.meta.settings.accept_versions;
+            let accept = &state.settings.active.accept_versions;
             (!accept.accepts(version)).then(|| accept.to_string())
         });
         if let Some(accept) = accept {

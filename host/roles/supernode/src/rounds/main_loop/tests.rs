@@ -137,7 +137,7 @@ impl Rig {
         let settled = timeout(HANG_TIMEOUT, async {
             // At an earlier feature level, the command that raises it follows the settlement.
             let is_done = || {
-                let (level, index) = self.group.read(|state| (state.meta.level, state.meta.applied));
+                let (level, index) = self.group.read(|state| (state.settings.level, state.group.applied));
                 let applied = *self.group.applied().borrow();
                 level == FeatureLevel::NEWEST && applied.index == index && applied.settled > RoundId(0)
             };
@@ -239,13 +239,13 @@ async fn a_goodbye_is_answered_and_its_retry_does_not_join_again() {
     rig.send(1, FromFollower::Goodbye).await;
     let accepted = ToFollower::Goodbye(GoodbyeAnswer::Accepted);
     while timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap() != accepted {}
-    let left = rig.group.read(|state| state.meta.applied);
+    let left = rig.group.read(|state| state.group.applied);
 
     let Client { mut attach, mut from, .. } = hello(2);
     attach.hello.intent = Intent::Leave;
     rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
     assert_eq!(timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap(), accepted);
-    assert_eq!(rig.group.read(|state| (state.meta.applied, state.can_leave(&FOLLOWER))), (left, false));
+    assert_eq!(rig.group.read(|state| (state.group.applied, state.can_leave(&FOLLOWER))), (left, false));
     rig.end().await;
 }
 
@@ -312,7 +312,7 @@ async fn a_full_mailbox_does_not_starve_results() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_raises_the_level_after_a_round_with_reports_of_all_supers() {
     let (rig, supernode) = rig_at_level(FeatureLevel::OLDEST_LIVE, 3_600_000).await;
-    let level = || rig.group.read(|state| state.meta.level);
+    let level = || rig.group.read(|state| state.settings.level);
     assert_eq!(level(), FeatureLevel::OLDEST_LIVE);
 
     rig.run(supernode).await;
@@ -382,7 +382,7 @@ async fn a_closed_network_admits_an_invited_key_and_logs_nothing_for_strangers()
     assert_eq!(rig.refusal(20, Some(b"secret")).await, None);
     assert_eq!(rig.group.read(|state| state.members[&NodeId([20; 32])].profile.class), 7);
 
-    let before = rig.group.read(|state| state.meta.applied);
+    let before = rig.group.read(|state| state.group.applied);
     for (invitation, error) in [
         (None, AdmissionError::NotInvited),
         (Some(&b"guess"[..]), AdmissionError::UnknownInvitation),
@@ -391,7 +391,7 @@ async fn a_closed_network_admits_an_invited_key_and_logs_nothing_for_strangers()
         assert_eq!(rig.refusal(21, invitation).await, Some(HelloRejection::NotAdmitted(error)));
     }
     assert_eq!(rig.refusal(20, None).await, None, "a member needs no invitation");
-    assert_eq!(rig.group.read(|state| state.meta.applied), before);
+    assert_eq!(rig.group.read(|state| state.group.applied), before);
     rig.end().await;
 }
 

@@ -34,7 +34,7 @@ async fn a_super_that_moved_with_its_disk_is_the_same_replica() {
     assert_eq!(after.address, "elsewhere:7001");
     for node in nodes.iter().chain([&moved]) {
         in_time(node.group.linearizable()).await.unwrap();
-        let seat = node.group.read(|state| state.meta.seats[2].holder.clone());
+        let seat = node.group.read(|state| state.group.seats[2].holder.clone());
         assert_eq!((seat.address.as_str(), seat.name.as_str()), ("elsewhere:7001", "super-2"));
     }
 
@@ -52,7 +52,7 @@ async fn wait_until_addresses_are_known(nodes: &[Node]) {
         let mut applied = node.group.applied();
         let known = || {
             let seats = |state: &kernel::State| {
-                state.meta.seats.iter().map(|row| row.holder.address.clone()).collect::<Vec<_>>()
+                state.group.seats.iter().map(|row| row.holder.address.clone()).collect::<Vec<_>>()
             };
             let mut known = node.group.read(seats);
             known.sort_unstable();
@@ -115,7 +115,7 @@ async fn the_only_super_of_a_group_can_move() {
 
     assert_eq!(in_time(node.group.add(key(0), setup.address())).await, Ok(0));
     assert_eq!(find_member(&node, key(0)).address, "elsewhere:7001");
-    assert_eq!(node.group.read(|state| state.meta.seats[0].holder.address.clone()), "elsewhere:7001");
+    assert_eq!(node.group.read(|state| state.group.seats[0].holder.address.clone()), "elsewhere:7001");
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,7 +41,7 @@ async fn a_super_is_added_promoted_and_removed() {
     for node in [&first, &second] {
         node.group.linearizable().await.unwrap();
         let names: Vec<_> =
-            node.group.read(|state| state.meta.seats.iter().map(|row| row.holder.name.clone()).collect());
+            node.group.read(|state| state.group.seats.iter().map(|row| row.holder.name.clone()).collect());
         assert_eq!(names, ["super-0", "super-1"]);
     }
 
@@ -67,7 +67,7 @@ async fn a_super_with_an_offer_starts_even_if_the_first_message_is_cancelled() {
     let second = Node::start(&network, &SuperSetup::new(1), false).await;
     let inner = &second.group.inner;
     let caller = crate::Caller(key(0));
-    let cluster = nodes[0].group.read(|state| state.meta.cluster.clone());
+    let cluster = nodes[0].group.read(|state| state.group.cluster.clone());
     inner.handle_offer(caller, &ReplicaOffer { cluster, replica: 9, check_only: false }).await.unwrap();
 
     tokio::select! {
@@ -251,7 +251,7 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
     // The list of supers in the state changes after the membership itself.
     let mut applied = rest[at].group.applied();
     in_time(async {
-        while rest[at].group.read(|state| state.meta.seats.len()) != rest.len() {
+        while rest[at].group.read(|state| state.group.seats.len()) != rest.len() {
             applied.changed().await.unwrap();
         }
     })
@@ -265,7 +265,7 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
 
     for node in rest {
         in_time(node.group.linearizable()).await.unwrap();
-        let meta = node.group.read(|state| state.meta.clone());
+        let meta = node.group.read(|state| state.meta());
         assert_eq!((meta.leader, meta.applied, meta.seats.len()), (Some(rest[at].key()), index, rest.len()));
         assert_eq!(node.group.leadership().borrow().term, term);
         assert!(node.group.members().unwrap().iter().all(|member| member.key != removed.key()));
@@ -363,7 +363,7 @@ async fn the_next_leader_finishes_an_unfinished_change() {
     let changed = kernel::LogIndex(nodes[at].group.inner.core().unwrap().members().log_id().as_ref().unwrap().index);
     let mut applied = nodes[at].group.applied();
     in_time(async {
-        while nodes[at].group.read(|state| state.meta.membership_index) < changed {
+        while nodes[at].group.read(|state| state.group.membership_index) < changed {
             applied.changed().await.unwrap();
         }
     })

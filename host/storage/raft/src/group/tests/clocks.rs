@@ -22,7 +22,7 @@ impl crate::WallClock for TestClock {
 }
 
 fn hours(node: &Node) -> u64 {
-    node.group.read(|state| (state.meta.stamp_ms - START_MS) / HOUR_MS)
+    node.group.read(|state| (state.clock.stamp_ms - START_MS) / HOUR_MS)
 }
 
 #[tokio::test(start_paused = true)]

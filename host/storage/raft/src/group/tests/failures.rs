@@ -16,7 +16,7 @@ async fn commands_on_any_super_reach_all() {
     }
 
     // The timestamp is the leader's, not that of the super that forwarded the command.
-    let stamp = nodes[0].group.read(|state| state.meta.stamp_ms);
+    let stamp = nodes[0].group.read(|state| state.clock.stamp_ms);
     assert!(stamp > 1_000_000_000_000, "{stamp}");
     // A heartbeat never waits behind entries.
     assert!(network.count(key(1), Lane::Heartbeats) > 0 && network.count(key(1), Lane::Appends) > 0);
@@ -29,7 +29,7 @@ async fn commands_that_only_the_leader_may_propose_are_not_forwarded() {
     let answer =
         tokio::time::timeout(Duration::from_secs(60), nodes[1].group.propose(kernel::Command::StartTerm(start_term)));
     assert_eq!(answer.await.unwrap(), Err(GroupError::NoLeader));
-    assert!(nodes[0].group.read(|state| state.meta.term.0) < 99);
+    assert!(nodes[0].group.read(|state| state.group.term.0) < 99);
 }
 
 #[tokio::test(start_paused = true)]

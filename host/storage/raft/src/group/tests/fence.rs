@@ -24,7 +24,7 @@ fn stored_at(level: FeatureLevel) -> SuperSetup {
 }
 
 fn level(node: &Node) -> FeatureLevel {
-    node.group.read(|state| state.meta.level)
+    node.group.read(|state| state.settings.level)
 }
 
 /// Whether a replica refuses a known super that names no level, and sends its own messages past old releases.
@@ -43,7 +43,7 @@ async fn a_leader_raises_a_new_or_an_old_cluster_before_it_is_ready() {
         let options = group_options(&setup, rig::connector(&Arc::default(), &setup), true);
         let group = in_time(Group::open(options)).await.unwrap();
         assert!(group.leadership().borrow().ready);
-        assert_eq!(group.read(|state| state.meta.level), FeatureLevel::OLDEST_LIVE);
+        assert_eq!(group.read(|state| state.settings.level), FeatureLevel::OLDEST_LIVE);
     }
 }
 
@@ -89,7 +89,7 @@ async fn a_replica_below_the_oldest_live_level_names_no_leader_and_makes_no_chan
     add_voter(&first, &second).await;
 
     let core = second.group.inner.core().unwrap();
-    core.machine.damage_state(|state| state.meta.level = BELOW_LIVE);
+    core.machine.damage_state(|state| state.settings.for_test().level = BELOW_LIVE);
     core.introducer.fence.forget_level();
     assert!(matches!(in_time(second.group.propose(join(1))).await, Err(GroupError::NoLeader)));
     assert_eq!((second.group.leadership().borrow().leader, first.members()), (None, 0));

@@ -10,7 +10,7 @@ async fn a_founder_leads_at_once_and_again_in_a_later_term_after_a_restart() {
     let node = Node::start(&network, &SuperSetup::new(0), true).await;
     let first = *node.group.leadership().borrow();
     assert!(first.ready && first.leader == Some(key(0)), "{first:?}");
-    assert_eq!(node.group.read(|state| state.meta.leader), Some(key(0)));
+    assert_eq!(node.group.read(|state| state.group.leader), Some(key(0)));
     assert_eq!(in_time(node.group.propose(join(1))).await.unwrap(), Ok(Reply::Joined { new: true }));
     assert_eq!(node.members(), 1);
 
@@ -35,7 +35,7 @@ async fn many_commands_are_answered_in_their_order() {
     assert_eq!(answers.last(), Some(&Ok(Ok(Reply::Joined { new: false }))));
 
     let index = in_time(node.group.linearizable()).await.unwrap();
-    assert!(index >= node.group.read(|state| state.meta.applied));
+    assert!(index >= node.group.read(|state| state.group.applied));
 }
 
 #[tokio::test(start_paused = true)]

@@ -32,9 +32,9 @@ impl Store {
         // A removed member earns nothing more. Its time needs no end, which could lie within a sum of rounds.
         let last_number = past_member::numbers(&reader, &earner.node)?.into_iter().max();
         let was_last = rows.last().is_some_and(|row| row.owner == owner && Some(row.number) == last_number);
-        let meta = meta::read(&reader)?.unwrap_or_default();
+        let clock = meta::read(&reader)?.unwrap_or_default().clock();
         let ends =
-            rows.iter().map(|row| (meta.ordered_ms(row.index, row.now_ms).saturating_add(1), row.owner == owner));
+            rows.iter().map(|row| (clock.ordered_ms(row.index, row.now_ms).saturating_add(1), row.owner == owner));
 
         let mut times = Vec::<Range<u64>>::new();
         let mut start = 0;

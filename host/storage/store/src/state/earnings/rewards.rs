@@ -136,7 +136,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
         let rounds = reader.open_table(ROUNDS)?;
         let first_at = |place: usize| {
             let is_there =
-                |record: &RoundRecord| tally.place(tally.meta.ordered_ms(record.index, record.now_ms)) >= place;
+                |record: &RoundRecord| tally.place(tally.clock.ordered_ms(record.index, record.now_ms)) >= place;
             first_round(&rounds, is_there)
         };
         let wanted = first_at(1)?..first_at(tally.edges_ms.len())?;
@@ -231,7 +231,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
                 points.map_or((0, 0), |points| ((*points).max(0).unsigned_abs(), (*points).min(0).unsigned_abs()))
             };
             let points = self.members.iter().map(points_of).collect();
-            self.credit(self.tally.place(self.tally.meta.ordered_ms(record.index, record.now_ms)), points);
+            self.credit(self.tally.place(self.tally.clock.ordered_ms(record.index, record.now_ms)), points);
         }
         Ok(())
     }

@@ -29,7 +29,7 @@ impl Store {
 
         Ok(HistoryUsage {
             oldest: oldest.as_ref().map_or(meta.settled.next(), |record| record.round),
-            oldest_ms: oldest.map(|record| meta.ordered_ms(record.index, record.now_ms)),
+            oldest_ms: oldest.map(|record| meta.clock().ordered_ms(record.index, record.now_ms)),
             newest: meta.settled,
             bytes: file_format::read_history_size(&reader)?.span,
             recent_round_bytes: recent_round_bytes(&reader)?,

@@ -47,7 +47,7 @@ mod tests {
         };
 
         put(Digest::of(&bytes));
-        assert_eq!(store.load().unwrap().components.get(&Digest::of(&bytes)), Some(&bytes));
+        assert_eq!(store.load().unwrap().policies.components.get(&Digest::of(&bytes)), Some(&bytes));
 
         put(Digest::of(b"of other bytes"));
         assert!(matches!(store.load(), Err(StoreError::Damaged { table: "components", .. })));

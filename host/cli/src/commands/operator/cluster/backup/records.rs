@@ -125,7 +125,7 @@ impl<'a> RecordCopy<'a> {
         } else if has_lost_records {
             History::Behind
         } else {
-            let was_complete = folder.is_some_and(|folder| folder.has_complete(&state.meta.cluster, &due.records));
+            let was_complete = folder.is_some_and(|folder| folder.has_complete(&state.group.cluster, &due.records));
             let newest = inventory.batches_to_compare(was_complete);
             Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await
         };

@@ -1,5 +1,6 @@
 //! The price of each payout in an export: the one that it was closed with, or else one from the command line.
 
+use api::sentences::Sentence as _;
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
 use commands::text::pluralize;
@@ -126,13 +127,13 @@ fn stored_price(terms: &PayoutTerms) -> Option<Price> {
 
 fn parse_rate(tokens: &str, decimals: Decimals) -> Result<Price, Failure> {
     Price::new(Basis::Rate, tokens, decimals)
-        .map_err(|error| Failure::usage(format!("cannot use `--rate {tokens}`"), error.to_string()))
+        .map_err(|error| Failure::usage(format!("cannot use `--rate {tokens}`"), error.sentence()))
 }
 
 /// Unlike [`Price::new`], this accepts zero, which stands for an earlier payout that was never paid.
 fn parse_budget(option: &str, tokens: &str, decimals: Decimals) -> Result<Price, Failure> {
     let units = decimals.parse(tokens);
-    let units = units.map_err(|error| Failure::usage(format!("cannot use `{option}{tokens}`"), error.to_string()))?;
+    let units = units.map_err(|error| Failure::usage(format!("cannot use `{option}{tokens}`"), error.sentence()))?;
     Ok(Price { basis: Basis::Budget, value: decimals.format(units), decimals })
 }
 

@@ -16,7 +16,8 @@ fn walked(world: &World, letters: &str) -> PartialReport {
     let mut plan = state.check_plan(open.round).unwrap();
     plan.interval_us = 3_600_000_000;
     let timeout_us = plan.timeout_us;
-    let mut walk = CheckWalk::new(plan, &open, state.queue.clone(), Targets::of(state, &state.queue), [1; 16], 0);
+    let mut walk =
+        CheckWalk::new(plan, &open, state.members.queue.clone(), Targets::of(state, &state.members.queue), [1; 16], 0);
 
     let letter = |position: u32| letters.as_bytes()[position as usize];
     let mut silent = None;
@@ -173,7 +174,7 @@ fn a_cut_after_a_pass_at_another_super_evicts_nobody() {
     let mut world = World::with_pool("enforce", "ABCD");
     let cut_off = PartialReport { checks: walked(&world, "cppp").checks, ..checked(0, "mmmp") };
     world.settle_partials(&[cut_off, checked(1, "mmmp")]);
-    assert_eq!((world.state.meta.suspect, world.pooled()), (true, "ABCD".into()));
+    assert_eq!((world.state.rounds.suspect, world.pooled()), (true, "ABCD".into()));
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn a_scheduled_interval_applies_at_once_only_if_it_is_shorter() {
     let mut state = state(1, 1);
     for (next_ms, expected_us) in [(None, 10 * SECOND_US), (Some(60_000), 10 * SECOND_US), (Some(1_000), SECOND_US)] {
         let next = |interval_ms| (RoundId(11), Settings { interval_ms, ..Settings::default() });
-        state.meta.settings_next = next_ms.map(next);
+        state.settings.for_test().next = next_ms.map(next);
         assert_eq!(Timing::shortest(&state).interval_us, expected_us, "{next_ms:?}");
     }
 }

@@ -22,7 +22,8 @@ fn set(world: &mut World, rows: &[LabelRow], removes_others: bool) -> LabelPlan 
 }
 
 fn read_as_number(world: &mut World, key: &str) {
-    world.state.policies.get_mut(&policy("flat")).unwrap().description.extra = vec![format!("number.{key}")];
+    world.state.policies.for_test().by_digest.get_mut(&policy("flat")).unwrap().description.extra =
+        vec![format!("number.{key}")];
 }
 
 fn bytes(world: &World) -> [Option<&str>; 3] {

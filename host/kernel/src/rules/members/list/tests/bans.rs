@@ -23,7 +23,7 @@ fn standing(world: &World) -> Standing {
 #[test]
 fn a_ban_has_the_policys_length_and_ends_with_a_fresh_start() {
     let mut world = banned(FeatureLevel::NEWEST);
-    assert_eq!(world.listed("a").hot.until, world.state.meta.settled.plus(6));
+    assert_eq!(world.listed("a").hot.until, world.state.rounds.settled.plus(6));
     assert_eq!(world.listed("a").profile.reason, "too many misses");
 
     world.check_listed(5, "");

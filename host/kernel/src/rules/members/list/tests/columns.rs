@@ -9,20 +9,20 @@ use crate::{Digest, RowWrite};
 /// The state with a reward policy that requests one column.
 fn requesting(world: &World, column: &str) -> State {
     let mut state = world.state.clone();
-    state.policies.get_mut(&policy("flat")).unwrap().description.extra = vec![column.into()];
+    state.policies.for_test().by_digest.get_mut(&policy("flat")).unwrap().description.extra = vec![column.into()];
     state
 }
 
 /// The values of `a`, `b` and `c` in a round in which each check takes 1,024 µs, and `c` fails.
 fn column(world: &World, name: &str) -> [i64; 3] {
     let state = requesting(world, name);
-    let positions = ["a", "b", "c"].map(|id| state.queue.binary_search(&key(id)).unwrap());
+    let positions = ["a", "b", "c"].map(|id| state.members.queue.binary_search(&key(id)).unwrap());
     let mut partial = checked(0, "---");
     for (at, verdict) in positions.into_iter().zip([PASSED, PASSED, NOT_FOUND]) {
         partial.checks.as_mut().unwrap().columns.set(at, CheckResult { verdict, duration_us: 1_024 });
     }
 
-    let report = merge(&state, &world.next_round(), &state.queue, &[partial]);
+    let report = merge(&state, &world.next_round(), &state.members.queue, &[partial]);
     let inputs = DecisionInputs::gather(&state, report, Vec::new(), 0).inputs(Slot::Reward).unwrap();
     positions.map(|at| inputs.members.extra[0].values[at])
 }
@@ -51,7 +51,7 @@ fn a_sync_records_each_change_of_a_label_that_a_policy_reads() {
 
     let plan = state.plan_sync("mirrors", prepare(&rows(&["a http://a.org country=NZ", "b http://b.org score=2"])));
     let sync = testing::operate(Operation::ChangeList(plan.unwrap().parts().remove(0).into()), "", world.now_ms);
-    let writes = state.apply(crate::LogIndex(state.meta.applied.0 + 1), &sync).writes;
+    let writes = state.apply(crate::LogIndex(state.group.applied.0 + 1), &sync).writes;
 
     let logged =
         |write| if let RowWrite::Change(row) = write { Some(format!("{}>{}", row.from, row.to)) } else { None };

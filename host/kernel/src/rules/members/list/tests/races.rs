@@ -36,8 +36,8 @@ fn a_simulation_applies_a_sync_although_its_own_list_differs() {
     let rival = plan(&world, "mirrors", &["a http://a.org", "b http://b.org", "x http://x.org"]).remove(0);
     world.operate("", rival).reply.unwrap();
 
-    let index = world.state.meta.applied;
-    world.state.apply_in(Mode::Simulated, index, &testing::operate(sync, "", world.now_ms)).reply.unwrap();
+    let index = world.state.group.applied;
+    world.state.execute(Effects::new(index, Mode::Simulated), &testing::operate(sync, "", world.now_ms)).reply.unwrap();
     assert!(world.state.members.contains_key(&key("d")));
 }
 

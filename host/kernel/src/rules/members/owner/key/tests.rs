@@ -107,7 +107,7 @@ fn a_new_key_keeps_everything_and_the_old_one_is_refused() {
     };
     assert_eq!(summary(&world, 4), summary(&unchanged, 1));
     assert_eq!((world.state.members[&id(4)].profile.class, world.balance(4), world.balance(1)), (4, 7, 0));
-    assert!(world.state.queue.contains(&id(4)) && !world.state.members.contains_key(&id(1)));
+    assert!(world.state.members.queue.contains(&id(4)) && !world.state.members.contains_key(&id(1)));
 
     let replaced = Err(Rejection::Admission(AdmissionError::Replaced(id(4))));
     assert_eq!(world.apply(request).reply, Ok(Reply::Done));

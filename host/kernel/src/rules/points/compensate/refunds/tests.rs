@@ -53,7 +53,7 @@ fn searches_from_any_round_give_each_deduction_back_exactly_once() {
 fn a_smaller_compensation_settles_its_round_and_no_other() {
     let mut world = cluster(FeatureLevel::NEWEST, 1);
     let records = [settle(&mut world, |_| -10), settle(&mut world, |_| -20)];
-    let node = world.state.queue[0];
+    let node = world.state.members.queue[0];
     pay(&mut world, &[Refund { round: records[1].round, node, points: Points(5) }]);
 
     let refunds = search(&world.state, &records).unwrap();
@@ -65,7 +65,7 @@ fn deductions_that_may_have_been_given_back_are_refused() {
     let mut world = cluster(FeatureLevel::NEWEST, 1);
     let records = [settle(&mut world, |_| -10), settle(&mut world, |_| -20)];
     let through = records[0].round;
-    world.state.meta.unknown_lines_through = Some(through);
+    world.state.ledger.for_test().unknown_lines_through = Some(through);
 
     assert_eq!(search(&world.state, &records), Err(Rejection::PossiblyPaid { through }));
     assert_eq!(search(&world.state, &records[1..]).unwrap().lines[0].points, Points(20));

@@ -253,7 +253,7 @@ fn a_row_returns_once_and_is_neither_income_nor_a_claim() {
     let (_, rows) = close(&mut world, "march");
     let totals = |world: &World| {
         let member = &world.state.members[&node("B")];
-        [member.hot.earned, member.claimed(), member.paid_out(), world.state.paid_points(), world.state.meta.issued]
+        [member.hot.earned, member.claimed(), member.paid_out(), world.state.paid_points(), world.state.ledger.issued]
     };
     assert_eq!(totals(&world), [0, 5, 15, 35, 40].map(Points));
 

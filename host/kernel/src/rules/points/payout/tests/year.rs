@@ -79,7 +79,7 @@ impl Year {
         for write in self.world.apply_quickly(Command::Settle(Box::new(settle))).writes {
             if let RowWrite::Round(record) = write {
                 for (number, points) in record.members.iter().zip(&record.points) {
-                    let at = self.holders[&self.world.state.numbers[number]];
+                    let at = self.holders[&self.world.state.members.numbers[number]];
                     self.accounts[at].earn(self.world.now_ms, *points);
                 }
             }
@@ -205,7 +205,7 @@ impl Year {
         let mut own = all
             .filter_map(|(number, rows)| Some((number, rows, rows.iter().find(|row| self.holders[&row.node] == at)?)));
         let Some((number, rows, failed)) = own.nth(self.random.index(2)) else { return false };
-        let payout = self.world.state.payouts[number].clone();
+        let payout = self.world.state.ledger.payouts[number].clone();
         let rows: Vec<_> =
             (0_u32..).zip(rows.iter().cloned()).filter(|(_, row)| row.address == failed.address).collect();
 
@@ -236,7 +236,7 @@ impl Year {
             let later = self.accounts[self.holders[node]].income_since(until_ms);
             (member.profile.number, member.hot.earned.minus(Points(later)))
         });
-        let until = Some(CutOff::new(until_ms, state.payouts.len() as u32, limits));
+        let until = Some(CutOff::new(until_ms, state.ledger.payouts.len() as u32, limits));
 
         let mut by_address: BTreeMap<&str, Vec<(NodeId, i64)>> = BTreeMap::new();
         for account in self.accounts.iter().filter(|account| !account.is_expelled && account.due(until_ms) > 0) {
@@ -297,18 +297,21 @@ impl Year {
         let state = &self.world.state;
         for account in &self.accounts {
             let earned = state.members.get(&account.node()).map_or(0, |member| member.hot.earned.0);
-            assert_eq!(earned, account.due(u64::MAX), "key {} after round {}", account.key, state.meta.settled);
+            assert_eq!(earned, account.due(u64::MAX), "key {} after round {}", account.key, state.rounds.settled);
         }
         let sum = |part: fn(&Account) -> i64| self.accounts.iter().map(part).sum::<i64>();
         assert_eq!(state.paid_points().0, sum(Account::paid));
-        assert_eq!(state.wallets.values().map(|wallet| wallet.balance.0).sum::<i64>(), sum(|account| account.claimed));
+        assert_eq!(
+            state.ledger.wallets.values().map(|wallet| wallet.balance.0).sum::<i64>(),
+            sum(|account| account.claimed)
+        );
     }
 
     /// Every account has got the rate of each payout, to within one unit of its currency, and a cumulative export agrees.
     fn check_money(&self) {
         let mut sheet = Sheet::new(Decimals::new(6));
         let mut total = 0;
-        for payout in self.world.state.payouts.values() {
+        for payout in self.world.state.ledger.payouts.values() {
             let rows = &self.world.stored_rows.payout_rows[&payout.number];
             let (_, decimals, rate) = self.prices[&payout.name];
             let unit = 10_u128.pow(6 - u32::from(decimals));

@@ -9,7 +9,7 @@ use crate::model::policies::memory::schema::EXTENDS;
 use crate::model::policies::{LastUpdate, Memory, MemoryPlace, MemorySchema, SavedRow, Slot, SlotState};
 use crate::rules::policies::memory::handover::{Handover, Source};
 use crate::rules::policies::memory::memories::Memories;
-use crate::{Digest, Effects, RoundId, State};
+use crate::{Digest, RoundId, State};
 
 impl From<OnlySavedRow> for SavedRow {
     fn from(OnlySavedRow { schema, saved_ms }: OnlySavedRow) -> Self {
@@ -70,7 +70,7 @@ impl SlotState {
 
 impl State {
     /// Gives the next policy its memory, and saves the present one. `policy` is `None` if the slot becomes neutral.
-    pub(crate) fn move_memory_with_one_saved(&mut self, slot: Slot, policy: Option<Digest>, effects: &mut Effects) {
+    pub(crate) fn move_memory_with_one_saved(&mut self, slot: Slot, policy: Option<Digest>) {
         let memories = self.memories(slot);
         let schema = self.schema_of(policy);
         let taken = schema.clone().and_then(|schema| memories.handover_with_one_saved(schema).taken);
@@ -83,11 +83,11 @@ impl State {
             None => (&Memory::default(), 0),
         };
         let bytes = schema.as_ref().map_or(0, |schema| schema.bytes as usize);
-        self.load_memory(slot, source, source_bytes, bytes, effects);
+        self.load_memory(slot, source, source_bytes, bytes);
 
         let moves_saved = matches!(taken, Some((Source::Saved(_), Fit { kind: FitKind::Shares, .. })));
-        let saved_ms = Some(self.meta.settled_ms);
-        let state = self.slot_mut(slot);
+        let saved_ms = Some(self.rounds.settled_ms);
+        let state = self.policies.slot_mut(slot);
         if memories.saves_present(schema.as_ref()) {
             state.row.only_saved = memories.present.map(|present| OnlySavedRow { schema: present.schema, saved_ms });
             state.replace_only_saved(present);

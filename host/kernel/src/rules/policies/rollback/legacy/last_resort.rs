@@ -4,7 +4,7 @@
 //! neutral.
 
 use crate::model::policies::{Slot, SlotRow};
-use crate::{ChangeSubject, Decision, Digest, Effects, Feature, PolicyStep, Rejection, Reply, RowWrite, State};
+use crate::{ChangeSubject, Decision, Digest, Effects, Feature, PolicyStep, Rejection, Reply, State};
 
 impl SlotRow {
     /// Whether faults have made the last resort active, so that perhaps nobody has chosen it.
@@ -38,10 +38,9 @@ impl State {
             return Err(Rejection::UnknownPolicy);
         }
 
-        let row = &mut self.slot_mut(slot).row;
+        let row = self.policies.row_mut(slot);
         let from = row.builtin.replace(policy);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_unused(slot, &SlotRow { active: from, ..SlotRow::default() }, effects);
+        self.note_unused(slot, &SlotRow { active: from, ..SlotRow::default() });
 
         if from != Some(policy) {
             let from = from.map_or_else(String::new, |digest| digest.to_string());

@@ -57,10 +57,10 @@ fn an_only_policy_stays_after_traps_and_after_timeouts() {
     for (slot, name) in [(Slot::Reward, "flat"), (Slot::Ban, "strikes")] {
         for fault in [FaultKind::Trap, FaultKind::Deadline] {
             let mut world = cluster(LAST, name);
-            let issued = world.state.meta.issued;
+            let issued = world.state.ledger.issued;
             settle(&mut world, 30, Some(fault));
             assert_stays(&world, slot, name, NoPrevious);
-            assert_eq!(world.state.meta.issued, issued);
+            assert_eq!(world.state.ledger.issued, issued);
         }
     }
 }

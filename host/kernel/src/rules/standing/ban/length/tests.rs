@@ -12,7 +12,7 @@ fn cluster(level: FeatureLevel, policy: &str) -> World {
 }
 
 fn ban(world: &mut World, days: u64) -> Move {
-    let rounds = world.state.meta.settings.rounds_in_days(days);
+    let rounds = world.state.settings.active.rounds_in_days(days);
     let outcome = world.operate("abuse", Operation::Ban { node: node("A"), rounds });
     outcome
         .writes
@@ -24,13 +24,14 @@ fn ban(world: &mut World, days: u64) -> Move {
 fn set(world: &mut World, key: &str, value: u64) {
     let change = SettingChange { key: key.into(), value: value.to_string() };
     world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
-    while world.state.meta.settings_next.is_some() {
+    while world.state.settings.next.is_some() {
         world.settle(&SimulatedRound::default());
     }
 }
 
 fn time_left_ms(world: &World) -> u64 {
-    world.state.members[&node("A")].hot.until.since(world.state.meta.settled) * world.state.meta.settings.interval_ms
+    world.state.members[&node("A")].hot.until.since(world.state.rounds.settled)
+        * world.state.settings.active.interval_ms
 }
 
 #[test]

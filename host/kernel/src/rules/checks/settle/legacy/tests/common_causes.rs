@@ -20,7 +20,7 @@ fn mirrors_get_no_strike_while_their_origin_stops_and_returns() {
             // The origin returns after 60 s. Each mirror tries every 24 s.
             synchronised.iter_mut().filter(|at| now >= 60 && (now - **at) % 24 == 0).for_each(|at| *at = now);
             all += &world.struck_by_ages(synchronised.map(|at| now - at));
-            was_suspect |= world.state.meta.suspect;
+            was_suspect |= world.state.rounds.suspect;
         }
 
         if level == FeatureLevel::SIX {
@@ -82,7 +82,7 @@ fn a_failure_is_forgotten_when_checks_are_turned_off() {
     let has_failure =
         |world: &World| world.state.members[&node("A")].profile.service.as_ref().unwrap().legacy_failure.is_some();
     assert!(has_failure(&world));
-    world.state.forget_checks(&mut crate::Effects::default());
+    world.state.forget_checks();
     assert!(!has_failure(&world));
 }
 

@@ -48,7 +48,7 @@ fn no_unknown_keeps_a_member_for_long_and_a_steady_pool_writes_nothing() {
 fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
     for mode in ["observe", "enforce"] {
         let mut world = World::with_pool_of_level_6(mode, "ABC");
-        let since = world.state.meta.settled;
+        let since = world.state.rounds.settled;
         for (letters, cause) in [("vvv", OldCause::Unchecked), ("fff", OldCause::AllFailed)].repeat(3) {
             world.check_round(letters);
             assert_eq!(world.pool_state(), ("ABC".into(), Some(cause)));
@@ -78,7 +78,7 @@ fn a_new_member_enters_in_suspect_rounds_and_the_dead_ones_go() {
     world.declare("D", service(9_000)).reply.unwrap();
     world.check_round("fff");
     world.check_round("fffp");
-    assert!(world.state.meta.suspect);
+    assert!(world.state.rounds.suspect);
     assert_eq!(world.pool_state(), ("D".into(), None));
 }
 

@@ -35,7 +35,7 @@ fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
     world.check_round("ppp");
     let rounds = ["upp", "uuu", "upp", "upp", "ppp", "upp", "fpp", "upp"].map(|letters| {
         world.check_round(letters);
-        (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect, world.pooled().len())
+        (world.state.members[&node("A")].hot.presence.code(), world.state.rounds.suspect, world.pooled().len())
     });
 
     let down = (0, false, 2);
@@ -49,7 +49,7 @@ fn an_unconfirmed_failure_is_always_excused_after_a_suspect_round() {
     world.check_round("pppppp");
     let rounds = ["fppppp", "uuuuuu", "uppppp", "uppppp"].map(|letters| {
         world.check_round(letters);
-        (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect)
+        (world.state.members[&node("A")].hot.presence.code(), world.state.rounds.suspect)
     });
     assert_eq!(rounds, [(0, false), (0, true), (2, false), (0, false)]);
 }

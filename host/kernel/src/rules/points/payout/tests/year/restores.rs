@@ -65,11 +65,11 @@ impl Year {
         let genesis = self.new_key();
         let backup = &self.world.state;
         let was = &later.state;
-        if was.payouts.len() > backup.payouts.len() {
+        if was.ledger.payouts.len() > backup.ledger.payouts.len() {
             self.cases.insert("paid after a backup");
         }
         let is_other_branch =
-            backup.meta.cluster != was.meta.cluster && !was.ancestors().contains(&backup.meta.cluster.genesis);
+            backup.group.cluster != was.group.cluster && !was.ancestors().contains(&backup.group.cluster.genesis);
         if is_other_branch {
             self.cases.insert("backup of another branch");
         }
