@@ -14,14 +14,15 @@ use kernel::{ClusterId, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use self::sets::{set_entries, tenure_entries};
+use crate::envelope::{Envelope, from_base64};
+use crate::records::{RecordFeeView, RecordRange};
+
 pub use self::imports::{ImportedSets, SetChange, SetChangeKind, SetConflict};
 pub use self::sets::{
     EarlierEntry, EndEntry, KnownSet, SetEntry, SetError, SetName, SetStatus, Signers, SpanView, TenureEntry,
     TenureView,
 };
-use self::sets::{set_entries, tenure_entries};
-use crate::envelope::{Envelope, from_base64};
-use crate::view::{RecordFeeView, RecordRange};
 
 /// A directory is valid for this time after it was signed, ms.
 pub const VALID_MS: u64 = 7 * 24 * 3_600_000;

@@ -1,4 +1,4 @@
-//! The kinds of events, and the data of those that are not a [`view`](crate::view).
+//! The kinds of events, and the data of those that are not a [`view`](crate::json).
 
 use kernel::model::points::Payout;
 use kernel::model::policies::Slot;
@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::action::Hint;
+use crate::checks::MemberChecks;
 use crate::kinds::RecordEventKind;
+use crate::members::StateView;
+use crate::records::RecordRange;
 use crate::typed::Typed;
-use crate::view::{MemberChecks, RecordRange, StateView};
 
 kernel::named_enum! {
     /// The subject of an event.

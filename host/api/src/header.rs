@@ -53,7 +53,7 @@ impl fmt::Display for BadRecord {
 impl Header {
     /// Builds a payload: this header, a newline and the body.
     pub fn payload(&self, body: &[u8]) -> Vec<u8> {
-        let mut payload = crate::view::to_json_text(self).into_bytes();
+        let mut payload = crate::json::to_json_text(self).into_bytes();
         payload.push(b'\n');
         payload.extend_from_slice(body);
         payload

@@ -3,7 +3,7 @@
 use kernel::model::rounds::{Condition, Observation, RoundFacts};
 use kernel::named_enum;
 
-use crate::view::CauseKind;
+use crate::members::CauseKind;
 
 /// The event that tells a reader of a stream that it has missed others.
 pub const LAGGED: &str = "lagged";

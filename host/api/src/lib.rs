@@ -1,13 +1,13 @@
 //! The JSON that clients see. Nodes write these types, and the command line reads them.
 //!
-//! - [`view`] has the bodies of responses, converted from the types of the kernel.
+//! - [`json`] has the bodies of responses, converted from the types of the kernel.
 //! - [`typed`] has the type of the keys, digests and kinds in them, and [`kinds`] the kinds that the kernel lacks.
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`action`] has the steps that hints suggest, with one table of their commands and routes.
 //! - [`events`] has the data of events.
 //! - [`sorting`] has the orders of sorted lists.
-//! - [`pool`] has the URLs of services, and the mirror list.
+//! - [`pool`](crate::checks::service) has the URLs of services, and the mirror list.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
 //! This crate opens no socket and has no route. Doc comments of these types are published in `openapi.json`, so every
@@ -19,22 +19,37 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod access;
 pub mod action;
 pub mod answer;
+pub mod approvals;
+pub mod change;
+pub mod checks;
 pub mod directory;
 pub mod envelope;
 pub mod events;
+pub mod group;
 pub mod header;
+pub mod json;
 pub mod key_token;
 pub mod kinds;
+pub mod members;
+pub mod paging;
 pub mod payload;
 pub mod period;
-pub mod pool;
+pub mod points;
+pub mod policies;
 pub mod problem;
-pub mod request;
+pub mod records;
+pub mod restore;
+pub mod rounds;
 pub mod saved_keys;
 pub mod sentences;
+pub mod settings;
 pub mod sorting;
+pub mod standing;
+pub mod status;
 pub mod text;
+pub mod time;
 pub mod typed;
-pub mod view;
+pub mod units;

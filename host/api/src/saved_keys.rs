@@ -6,8 +6,8 @@ use crate::action::{ActionKind, Hint};
 use crate::directory::Directory;
 use crate::envelope::Envelope;
 use crate::hint;
+use crate::json::to_json;
 use crate::problem::{Code, Problem};
-use crate::view::to_json;
 
 fn usual_hint() -> Hint {
     hint!["use the unchanged output of ", ActionKind::ListValidatorKeys, " from this cluster"]

@@ -4,11 +4,11 @@
 
 use std::cmp::Ordering;
 
+use kernel::Standing;
+
+use crate::members::{NodeView, Percent};
 use crate::problem::{Code, Problem};
 use crate::text::sort_text;
-use crate::view::{NodeView, Percent};
-
-use kernel::Standing;
 
 /// All standings, from the best to the worst.
 pub const STANDINGS: [&str; 5] = ["good", "probation", "warned", "suspended", "banned"];

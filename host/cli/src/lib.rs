@@ -5,15 +5,26 @@
 //! a follower also needs, and the client for the REST API, are in the crate `pingward-commands`.
 #![deny(unsafe_code)]
 
+mod access;
 mod allocator;
-mod commands;
+mod approvals;
+mod checks;
 pub mod demo;
-mod list_file;
+mod group;
+mod members;
+mod options;
+mod points;
+mod policies;
+mod program;
+mod restore;
+mod rounds;
+mod settings;
+mod standing;
+mod status;
 #[cfg(test)]
 mod testing;
-mod trace;
-
-pub use ::commands::{client, failure, text};
+mod time;
 
 pub use crate::allocator::return_free_pages_soon;
-pub use crate::commands::{definition, main};
+pub use crate::program::{definition, main};
+pub use ::commands::{client, failure, text};

@@ -158,8 +158,9 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
-    use crate::read::{nodes, status};
+    use crate::members::nodes;
     use crate::setup::run;
+    use crate::status;
 
     #[derive(Debug, Parser)]
     #[command(version)]
@@ -167,7 +168,7 @@ mod tests {
         Run(run::Run),
         Status(status::Status),
         Nodes(Box<nodes::Nodes>),
-        Earnings(crate::owner::earnings::Earnings),
+        Earnings(crate::points::earnings::Earnings),
     }
 
     #[test]

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`setup`] | `init`, `join`, `run`, `doctor` and other commands for a node on this machine |
 //! | [`owner`] | `claim`, `maintenance`, `object` and other commands for the owner of a follower |
-//! | [`signed`] | how every signed request is built and sent; `sign` and `submit` for those in files |
+//! | [`signed`](crate::access::signed) | how every signed request is built and sent; `sign` and `submit` for those in files |
 //! | [`read`] | `status`, `nodes`, `explain` and `events` |
 //! | [`records`] | `record`, `statement`, `verify` and `validators` |
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
@@ -27,6 +27,8 @@
 //!   would be compiled again in each crate that polls it. Only thin generic wrappers are exempt.
 #![forbid(unsafe_code)]
 
+pub mod access;
+mod checks;
 pub mod client;
 mod entry;
 pub mod external;
@@ -35,18 +37,19 @@ pub mod files;
 pub mod help;
 mod hooks;
 pub mod lists;
+pub mod members;
 pub mod options;
 mod orphans;
-pub mod owner;
+pub mod points;
 pub mod program;
 pub mod progress;
-pub mod read;
 pub mod records;
 pub mod renaming;
+pub mod restore;
 pub mod setup;
-pub mod signed;
 pub mod skipped_lines;
 pub mod spreadsheet;
+pub mod status;
 pub mod stream;
 pub mod super_url;
 pub mod text;

@@ -1,7 +1,5 @@
 //! Commands for records and statements, and for the validators that sign them.
 
-pub mod backup_contents;
-pub mod backup_copy;
 pub(crate) mod budget;
 mod import;
 mod list;
@@ -11,7 +9,6 @@ mod reopen;
 mod resume;
 pub mod saved;
 pub(crate) mod sets;
-pub mod statement;
 pub(crate) mod submission;
 pub mod submit;
 pub mod validators;

@@ -17,7 +17,7 @@ Alert = dict[str, Any]
 
 FOLDER = Path(__file__).resolve().parent
 MANUAL = FOLDER.parent.parent / "docs/reference/alerts.md"
-CODE_TABLE = FOLDER.parent.parent / "api/src/view/alert_codes.rs"
+CODE_TABLE = FOLDER.parent.parent / "api/src/status/alert_codes.rs"
 INTRODUCTION = """\
 <!-- Generated from monitoring.toml and alert_codes.rs by: .ci/generate monitoring -->
 

@@ -5,10 +5,14 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use commands::access::signed;
 use commands::failure::Failure;
+use commands::members::owner::OwnerCommand;
+use commands::points::statement::StatementCommand;
 use commands::program::Program;
+use commands::status::events::Watch;
 use commands::version::{Build, Version};
-use commands::{owner, read, records, setup, signed};
+use commands::{records, setup};
 use config::Role;
 
 const PROGRAM: Program = Program {
@@ -58,29 +62,29 @@ enum Command {
     Key(setup::key::Key),
     #[command(subcommand)]
     Config(setup::config::ConfigCommand),
-    Status(read::status::Status),
-    Explain(read::explain::Explain),
-    Nodes(Box<read::nodes::Nodes>),
-    Events(read::events::Watch),
-    Forecast(read::forecast::Forecast),
-    Earnings(owner::earnings::Earnings),
-    Accounts(owner::accounts::Accounts),
-    Claim(owner::claim::Claim),
-    Transfer(owner::transfer::Transfer),
-    Maintenance(owner::maintenance::Maintenance),
-    Object(owner::object::Object),
-    Objections(owner::objections::Objections),
-    Retire(owner::retire::Retire),
+    Status(commands::status::Status),
+    Explain(commands::members::explain::Explain),
+    Nodes(Box<commands::members::nodes::Nodes>),
+    Events(Watch),
+    Forecast(commands::members::forecast::Forecast),
+    Earnings(commands::points::earnings::Earnings),
+    Accounts(commands::points::accounts::Accounts),
+    Claim(commands::points::claim::Claim),
+    Transfer(commands::points::transfer::Transfer),
+    Maintenance(commands::members::maintenance::Maintenance),
+    Object(commands::members::object::Object),
+    Objections(commands::members::objections::Objections),
+    Retire(commands::members::retire::Retire),
     #[command(subcommand)]
-    Owner(owner::keys::OwnerCommand),
+    Owner(OwnerCommand),
     Sign(signed::sign::Sign),
     Submit(signed::submit::Submit),
     #[command(subcommand)]
-    Notify(owner::notify::Notify),
+    Notify(commands::status::notify::Notify),
     #[command(subcommand, visible_alias = "records")]
     Record(records::record::RecordCommand),
     #[command(subcommand, visible_alias = "statements")]
-    Statement(records::statement::StatementCommand),
+    Statement(StatementCommand),
     Verify(records::verify::Verify),
     #[command(subcommand)]
     Validators(records::validators::Validators),

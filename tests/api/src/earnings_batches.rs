@@ -1,10 +1,10 @@
 //! `pingward earnings` asks for many nodes in several requests.
 
+use api::json::to_json;
 use api::payload::PayoutAddressPayload;
 use api::text::format_utc;
-use api::view::to_json;
 use commands::client::ApiClient;
-use commands::owner::earnings::batches;
+use commands::points::earnings::batches;
 use serde_json::json;
 
 use crate::command_client::with_client;

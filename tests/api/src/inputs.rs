@@ -1,6 +1,6 @@
 //! The input of a policy in a past round is rebuilt exactly, or not at all.
 
-use api::view::{InputsView, RowAnswer};
+use api::policies::{InputsView, RowAnswer};
 use axum::http::StatusCode;
 use kernel::RoundId;
 use serde_json::{Value, json};

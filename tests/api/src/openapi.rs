@@ -153,7 +153,7 @@ fn every_key_and_digest_has_a_pattern() {
 fn the_names_of_described_types_are_unique() {
     let mut names = BTreeSet::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for folder in ["host/api", "host/runtime/rest", "host/roles/super-routes", "host/runtime/records", "tests/api"] {
+    for folder in ["host/api", "host/runtime/rest", "host/routes", "host/runtime/records", "tests/api"] {
         for path in test_support::files(&root.join(folder).join("src"), ".rs") {
             let text = std::fs::read_to_string(&path).unwrap();
             for item in text.split("ToSchema)]\n").skip(1) {

@@ -1,11 +1,11 @@
 //! Clients write payloads with the types of `api`, and the kernel reads them. Both must agree on every field.
 
+use api::json::to_json;
 use api::payload::{
     ApprovalPayload, ApproverKey, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload,
     MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, Payload, PayoutAddressPayload,
     RetirementPayload, TransferPayload,
 };
-use api::view::to_json;
 use kernel::model::access::Proof;
 use kernel::model::approvals::{Approver, Approvers, Scope};
 use kernel::model::members::OwnerAction;

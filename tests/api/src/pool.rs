@@ -1,5 +1,6 @@
 //! The route of the pool: its formats, filters and tags.
 
+use api::checks::url_of;
 use api::payload::RetirementPayload;
 use axum::http::StatusCode;
 use kernel::model::checks::Service;
@@ -169,7 +170,7 @@ async fn the_mirror_list_has_the_urls_of_the_selected_nodes() {
     assert_eq!(rig.get_unless(german, &answer).await.status, StatusCode::NOT_MODIFIED);
 
     let node = key_of("default", "a");
-    assert_eq!(rig.group.read(|state| api::pool::url_of(&state.members[&node], state)).unwrap(), urls[1]);
+    assert_eq!(rig.group.read(|state| url_of(&state.members[&node], state)).unwrap(), urls[1]);
     rig.decide(Operation::Ban { node, rounds: 9 }).await;
     assert_eq!(rig.get_unless(german, &answer).await.text, "http://192.0.2.3/\n");
 }
@@ -186,7 +187,7 @@ async fn the_mirror_list_has_no_name_that_a_follower_only_declares() {
     let text = rig.get("/v1/pool?format=urls").await.text;
     assert!(text.contains("http://127.0.0.2/debian/\n") && text.contains("# follower-1 is left out"), "{text}");
     assert!(!text.contains("example.org"), "{text}");
-    assert_eq!(rig.group.read(|state| api::pool::url_of(&state.members[&node], state)), None);
+    assert_eq!(rig.group.read(|state| url_of(&state.members[&node], state)), None);
 }
 
 #[tokio::test]

@@ -1,12 +1,12 @@
 //! Puts a node into each state, and compares all the places that show it.
 
 use ::notify::reading::Reading;
+use api::members::{NodeDetail, NodeState, StateView};
 use api::payload::{MaintenancePayload, RetirementPayload};
-use api::view::{NodeDetail, NodeState, StateView};
 use axum::body::Body;
 use axum::http::Request;
-use commands::read::nodes::{node_text, nodes_text};
-use commands::read::status::status_text;
+use commands::members::nodes::{node_text, nodes_text};
+use commands::status::status_text;
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, KnownSuper, RejectionInfo};
 use kernel::model::checks::{CheckOutcome, Verdict};

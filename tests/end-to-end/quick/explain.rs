@@ -76,7 +76,7 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
 #[test]
 fn a_call_of_wasi_that_was_a_fault_in_an_earlier_release_is_reproduced() {
     let folder = tempfile::tempdir().unwrap();
-    let recorded = repository_file("host/wasm/sandbox/tests/fixtures/0.10.0/wasi-fault.json");
+    let recorded = repository_file("host/wasm/policy/tests/fixtures/0.10.0/wasi-fault.json");
     std::fs::copy(recorded, folder.path().join("decision.json")).unwrap();
 
     let replayed = run_ok(folder.path(), &["explain", "--replay", "decision.json"]);

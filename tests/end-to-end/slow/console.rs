@@ -17,7 +17,7 @@ use std::path::Path;
 
 use api::action::{Action, ActionKind, Machine};
 use api::hint;
-use api::view::CertificateView;
+use api::records::CertificateView;
 use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
     Process, Site, find_member, get, repository_file, request, run, run_ok, start_demo, start_super, until,

@@ -14,10 +14,11 @@ mod web;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use api::view::{ClusterAlert, ClusterAlerts, GroupStatus};
+use api::status::{ClusterAlert, ClusterAlerts, GroupStatus};
 use cluster::kit::{
     Site, TIMEOUT, in_own_network, run_ok, seal_record, try_get, try_until, wait_for_rounds, wait_until_paid_again,
 };
+
 use lab::{Lab, Role};
 
 /// A cause, and what a person needs to be told.

@@ -6,7 +6,7 @@ mod relay;
 mod supers;
 mod validators;
 
-use api::view::{Alert, AlertCode};
+use api::status::{Alert, AlertCode};
 use cluster::kit::{Site, run, try_get, until};
 
 /// The match is exhaustive, so a new alert does not compile until it has a test, or belongs to another subject.

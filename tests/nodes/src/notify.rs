@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use ::notify::condition::Condition;
 use ::notify::*;
-use api::view::{NodeDetail, NodeView};
+use api::members::{NodeDetail, NodeView};
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, KnownSuper, RejectionInfo};
 use kernel::model::members::{HelloRejection, Warning, WarningCause};

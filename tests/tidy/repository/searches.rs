@@ -14,9 +14,9 @@ const SENTENCES: [&str; 6] = ["detail", "hint", "message", "summary", "summary()
 
 /// The files and folders that may search sentences, each with what it reads.
 const ALLOWED: &[(&str, &str)] = &[
-    ("cli/src/commands/author/backtest/report/sections.rs", "the units of a number"),
-    ("cli/src/commands/operator/nodes/verify.rs", "PEM"),
-    ("cli/src/commands/pool/haproxy.rs", "HAProxy"),
+    ("cli/src/policies/author/backtest/report/sections.rs", "the units of a number"),
+    ("cli/src/members/verify.rs", "PEM"),
+    ("cli/src/checks/pool/haproxy.rs", "HAProxy"),
     ("commands/src/client/response.rs", "serde, in a node of an earlier release"),
     ("commands/src/entry.rs", "clap"),
     ("commands/src/renaming.rs", "the program's name in the help"),
@@ -27,7 +27,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("kernel/src/rules/approvals/changes.rs", "stored requests, whose words approvers have signed"),
     ("runtime/rest/src/metrics/", "Prometheus and Linux"),
     ("wasm/authoring/src/", "compilers, templates and users' files"),
-    ("wasm/sandbox/src/", "Wasmtime and the runtimes of policies"),
+    ("wasm/policy/src/", "Wasmtime and the runtimes of policies"),
 ];
 
 /// Whether the line searches a sentence, or searches for a part of one.

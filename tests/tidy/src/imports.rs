@@ -56,7 +56,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/wire", &["kernel"]),
     ("host/storage/store", &["kernel"]),
     (
-        "host/wasm/sandbox",
+        "host/wasm/policy",
         &[
             "kernel",
             "pingward-sdk",
@@ -138,7 +138,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/runtime/net", &["kernel", "wire", "config", "api", "local"]),
     ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "local", "net"]),
     ("host/runtime/notify", &["kernel", "config", "api", "local", "net", "rest"]),
-    ("host/runtime/server", &["kernel", "store", "config", "api", "local", "net", "rest", "notify"]),
+    ("host/runtime/lifecycle", &["kernel", "store", "config", "api", "local", "net", "rest", "notify"]),
     ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "local", "net", "rest"]),
     (
         "host/roles/follower",
@@ -160,12 +160,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "server", "compiler",
         ],
     ),
+    ("host/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
     (
-        "host/roles/super-routes",
-        &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"],
-    ),
-    (
-        "host/roles/node",
+        "host/node",
         &[
             "kernel",
             "wire",

@@ -45,7 +45,7 @@ fn banned_crates_are_absent_and_heavy_ones_have_one_user() {
 #[test]
 fn settlements_name_the_version_of_the_wasm_engine() {
     let [(version, _)] = locked()["wasmtime"].clone().try_into().expect("Cargo.lock has one version of wasmtime");
-    let engine = std::fs::read_to_string(root().join("host/wasm/sandbox/src/engine.rs")).unwrap();
+    let engine = std::fs::read_to_string(root().join("host/wasm/policy/src/engine.rs")).unwrap();
     assert!(engine.contains(&format!("\"wasmtime {version}\"")), "`engine_name` does not contain wasmtime {version}");
 }
 

@@ -100,7 +100,7 @@ fn unsafe_code_is_forbidden_in_every_crate() {
         let head = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         // The generated bindings of wasmtime allow unsafe code for themselves, which `forbid` would prevent. Profiles
         // need a signal handler and an allocator, and the program sets an option of its allocator.
-        let has_unsafe_code = ["host/cli", "host/wasm/sandbox", "host/runtime/profile"].contains(&folder.as_str());
+        let has_unsafe_code = ["host/cli", "host/wasm/policy", "host/runtime/profile"].contains(&folder.as_str());
         let level = if has_unsafe_code { "deny" } else { "forbid" };
         let wanted = format!("#![{level}(unsafe_code)]");
         assert!(head.contains(&wanted), "{}: add {wanted} at the start", path.display());

@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 
 use super::{Directory, parse_genesis};
 use crate::action::ActionKind;
-use crate::view::RecordRange;
+use crate::records::RecordRange;
 
 /// The validator sets of an earlier cluster incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

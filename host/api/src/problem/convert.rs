@@ -12,9 +12,9 @@ use wire::rejection::{RecordRejection, RejectionCode};
 use super::{Code, Problem};
 use crate::action::ActionKind;
 use crate::hint;
+use crate::restore::lost_history_hint;
 use crate::sentences::{self, Sentence as _};
 use crate::text::format_utc;
-use crate::view::lost_history_hint;
 
 impl From<PermitError> for Problem {
     fn from(error: PermitError) -> Self {

@@ -9,6 +9,7 @@
 //! owner, the console, and the approval of mirrors for guests change the cluster.
 
 mod cluster;
+pub(crate) mod command;
 mod console;
 mod mirror;
 mod pool;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::members::StateView;
 use api::text::sort_text;
-use api::view::StateView;
 use kernel::model::checks::{CheckMode, CheckOutcome, CheckedRound};
 use kernel::{NodeId, RoundId, State};
 

@@ -1,6 +1,8 @@
 //! Turns events into lines of text, and counts them for the summary.
 
-use api::view::{MoveView, NodeCounts, operator_name};
+use api::json::operator_name;
+use api::members::{NodeCounts, OwnerEvent};
+use api::standing::MoveView;
 use kernel::model::policies::Slot;
 use kernel::model::records::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
@@ -79,7 +81,7 @@ impl Tally {
                 state.quorum()
             )],
             ClusterEvent::Owner { node, now_ms, change } => {
-                let event = api::view::OwnerEvent::of(node, *now_ms, change, state);
+                let event = OwnerEvent::of(node, *now_ms, change, state);
                 vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
             }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),

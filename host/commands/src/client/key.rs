@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use super::ApiClient;
 use super::response::{collect, decode, parse_response};
 use super::signed::SIGNED_VALIDITY_MS;
+use crate::access::signed::Signer;
 use crate::failure::Failure;
-use crate::signed::Signer;
 
 /// A token is replaced after half of its life.
 const RENEW_AFTER: Duration = Duration::from_millis(SIGNED_VALIDITY_MS / 2);

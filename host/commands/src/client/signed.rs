@@ -1,8 +1,9 @@
 //! What a signed request reads from the cluster before it is built.
 
 use api::payload::{All, ClaimAmount, ClaimPayload};
+use api::points::AccountView;
 use api::problem::Code;
-use api::view::{AccountView, Status};
+use api::status::Status;
 use futures_util::future::BoxFuture;
 use kernel::{Amount, ClusterId, NodeId};
 use net::cluster_time::system_time_ms;
@@ -12,8 +13,8 @@ use serde_json::Value;
 
 use super::ApiClient;
 use super::change::is_outcome_unknown;
+use crate::access::signed::sign_and_submit;
 use crate::failure::Failure;
-use crate::signed::sign_and_submit;
 
 /// How long a request is valid that is submitted at once: long enough for clocks that differ, but short enough that a
 /// delayed request is not carried out hours later.

@@ -1,5 +1,6 @@
+use api::points::AccountView;
 use api::problem::{Code, Problem};
-use api::view::{AccountView, GroupStatus, Status};
+use api::status::{GroupStatus, Status};
 use kernel::{Amount, ClusterId};
 use net::keys::NodeKey;
 use serde_json::json;
@@ -290,7 +291,7 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
     #[derive(clap::Parser)]
     struct Line {
         #[command(flatten)]
-        transfer: crate::owner::transfer::Transfer,
+        transfer: crate::points::transfer::Transfer,
     }
 
     let key = NodeKey::from_seed(&[1; 32]);

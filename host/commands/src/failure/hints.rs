@@ -53,7 +53,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::owner::{claim, earnings};
+    use crate::points::{claim, earnings};
 
     #[derive(Debug, Parser)]
     enum Cli {

@@ -11,8 +11,6 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use choice::{Environment, Peer, Rights};
-pub(crate) use choice::{admin_socket, local_address, own_port};
 use clap::Args;
 use config::{Config, Role};
 use futures_util::future::BoxFuture;
@@ -23,11 +21,14 @@ use serde::de::DeserializeOwned;
 
 use super::output::OutputOptions;
 use super::resolve;
+use crate::access::signed::Signer;
 use crate::client::{ApiClient, Token, without_password};
 use crate::failure::Failure;
-use crate::signed::Signer;
 use crate::super_url;
 use crate::text::sentences;
+use choice::{Environment, Peer, Rights};
+
+pub(crate) use choice::{admin_socket, local_address, own_port};
 
 /// The heading of these options in the help.
 pub const HEADING: &str = "Connection";

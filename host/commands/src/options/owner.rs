@@ -2,21 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use super::resolve::known_key;
+use api::members::{NodeDetail, NodeView};
 use api::payload::Payload;
 use api::problem::Code;
 use api::typed::Typed;
-use api::view::{NodeDetail, NodeView};
 use clap::{Arg, ArgAction, Args};
 use kernel::NodeId;
 use serde_json::Value;
 
 use super::connection::ConnectionOptions;
 use super::output::OutputOptions;
+use super::resolve::known_key;
+use crate::access::signed::{Request, SignOptions, Signer};
 use crate::client::pages::List;
 use crate::client::{ApiClient, DEFAULT_URL, SigningContext, unless_private};
 use crate::failure::Failure;
-use crate::signed::{Request, SignOptions, Signer};
 use crate::text::{field, short};
 
 /// A node, and the key that signs a request about it.

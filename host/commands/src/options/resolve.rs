@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::group::Members;
+use api::members::{NodeView, Nodes};
 use api::problem::Code;
+use api::records::ValidatorsView;
 use api::typed::Typed;
-use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;

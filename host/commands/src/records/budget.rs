@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use api::view::Unit;
+use api::units::Unit;
 use config::{Config, Storage};
 use follower::BudgetSource;
 use kernel::rules::records::budget::Budget;

@@ -11,8 +11,9 @@ mod upload;
 
 use std::path::{Path, PathBuf};
 
+use api::json::to_json;
 use api::problem::Code;
-use api::view::{ImportedRecords, RecordRange, to_json};
+use api::records::{ImportedRecords, RecordRange};
 use clap::Args;
 use http::Method;
 use kernel::model::records::RecordSet;

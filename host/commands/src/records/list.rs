@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::view::{MissingRecords, RecordsPage};
+use api::records::{MissingRecords, RecordsPage};
 use clap::Args;
 use kernel::{Digest, NodeId};
 use serde::Deserialize;
@@ -10,8 +10,7 @@ use serde::Deserialize;
 use super::reader::ReaderOptions;
 use super::record::{body_of, reason_of};
 use super::submit::{LONG_FILE_HINT, read_body};
-use crate::client::pages;
-use crate::client::{decode, query_parameters};
+use crate::client::{decode, pages, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::pages::{Listing, PageOptions};

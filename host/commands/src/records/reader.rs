@@ -7,9 +7,9 @@ use api::problem::Code;
 use clap::Args;
 use serde_json::Value;
 
+use crate::access::signed::{Signer, load_key};
 use crate::client::ApiClient;
 use crate::failure::Failure;
-use crate::signed::{Signer, load_key};
 
 #[derive(Debug, Args)]
 pub(super) struct ReaderOptions {

@@ -1,8 +1,8 @@
 //! Commands for users' records: get them, retry batches, and accept a loss.
 
+use api::change::{Changed, Reason};
 use api::envelope::from_base64;
-use api::request::{Reason, RetryBody};
-use api::view::{CertificateView, Changed, RecordView};
+use api::records::{CertificateView, RecordView, RetryBody};
 use clap::{Args, Subcommand};
 use http::Method;
 

@@ -1,8 +1,8 @@
 //! `validators reopen`: makes proofs valid again that a restore has left outside the limits of their set.
 
+use api::change::Changed;
 use api::directory::{KnownSet, SetName};
-use api::request::ReopenSetBody;
-use api::view::Changed;
+use api::records::ReopenSetBody;
 use clap::Args;
 use http::Method;
 use kernel::model::records::Tenure;

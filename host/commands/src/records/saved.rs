@@ -6,7 +6,7 @@ pub(super) mod keys;
 pub mod ranges;
 
 use api::header::Header;
-use api::view::{CertificateView, RecordView, SignatureView, SignedTimeView};
+use api::records::{CertificateView, RecordView, SignatureView, SignedTimeView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::model::records::{Attestation, Certificate, Proof, Record, SealedRecord, SignedTime, SignedTimes, Verdict};
@@ -17,7 +17,7 @@ use wire::records::RecordWithProof;
 /// Merkle path or the signatures, or is compared with a covered field. The exceptions are `ordered_ms` without `times`,
 /// and the author of a refused record without its body. The caller checks the signatures of the validators.
 /// The log index of the seal is left at 0, because nothing proves it.
-pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
+pub(crate) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
     let digest: Digest = parse_exact("digest", &view.digest)?;
     let certificate = view.certificate.as_ref().ok_or("it has no certificate, because it is not sealed")?;
     let proof = parse_proof(certificate, view.ordered_ms)?;

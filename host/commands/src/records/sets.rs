@@ -1,8 +1,9 @@
 //! Shows and withdraws the earlier sets of validators.
 
+use api::change::Changed;
 use api::directory::{Directory, KnownSet, SetName, SetStatus, TenureView, parse_genesis};
-use api::request::SetsBody;
-use api::view::{Changed, to_json};
+use api::json::to_json;
+use api::records::SetsBody;
 use clap::Args;
 use http::Method;
 use kernel::NodeId;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use api::problem::Code;
-use api::view::Submitted;
+use api::records::Submitted;
 use clap::ValueEnum;
 use http::Method;
 use kernel::Digest;
@@ -13,9 +13,9 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::record::{reason_of, signers, signers_label};
+use crate::access::signed::Request;
 use crate::client::{ApiClient, decode, is_bad_request, is_outcome_unknown};
 use crate::failure::Failure;
-use crate::signed::Request;
 use crate::text::{field, pairs, pluralize};
 
 /// How long an answer may take before the user learns how to continue after an interruption.

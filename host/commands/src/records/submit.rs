@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use api::header::Header;
 use api::payload::PayloadKind;
+use api::status::Status;
 use api::text::shell_word;
-use api::view::Status;
 use clap::Args;
 use config::input;
 use kernel::base::limits::RECORD_BODY;
@@ -21,11 +21,11 @@ use serde_json::Value;
 
 use super::resume::ResumeId;
 use super::submission::{Submission, WaitFor, receipt_without_reason};
+use crate::access::signed::{Request, SignOptions};
 use crate::client::{ApiClient, SigningContext, unless_private};
 use crate::failure::Failure;
 use crate::files;
 use crate::options::connection::ConnectionOptions;
-use crate::signed::{Request, SignOptions};
 use crate::text::note;
 
 /// Submit a record to a follower or validator

@@ -1,8 +1,8 @@
 //! Commands for the set of validators.
 
+use api::change::{Changed, Reason};
 use api::problem::Code;
-use api::request::{self, Reason};
-use api::view::{Changed, ValidatorView, ValidatorsView};
+use api::records::{ValidatorView, ValidatorsView};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde::de::IgnoredAny;
@@ -196,7 +196,7 @@ pub struct AddValidator {
 impl AddValidator {
     async fn run(self) -> Result<(), Failure> {
         let KeyedAddress { key, address } = &self.node;
-        let body = request::AddValidator {
+        let body = api::records::AddValidator {
             node: key.to_string(),
             address: address.clone(),
             name: self.name,

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use api::directory::{Directory, SetError, Signers};
-use api::view::{RecordView, to_json};
+use api::json::to_json;
+use api::records::RecordView;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
@@ -13,10 +14,10 @@ use serde_json::Value;
 use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
 use super::saved::{matching_record, rebuild};
-use super::statement::holding_text;
 use super::submit::{LONG_FILE_HINT, read_body};
 use crate::failure::Failure;
 use crate::options::output::{Format, indented};
+use crate::points::statement::holding_text;
 use crate::text::{pluralize, print};
 use authors::AuthorOptions;
 use numbers::RecordNumbers;
@@ -35,7 +36,7 @@ mod summary;
 #[cfg(test)]
 mod tenure_tests;
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;
 
 const FILE_HINT: &str = "use the output of `pingward record get`, `record submit`, `record list`, `record watch` or `statement get` with --output json";
 

@@ -2,7 +2,7 @@
 
 use api::events::RecordsLaggedEvent;
 use api::kinds::LAGGED;
-use api::view::RecordView;
+use api::records::RecordView;
 use clap::Args;
 use kernel::IdPrefix;
 use kernel::base::plain;

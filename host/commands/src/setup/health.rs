@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::view::Status;
+use api::status::Status;
 use clap::{Args, ValueEnum};
 use config::Config;
 use local::files::SOCKET_FILE;

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use api::directory::Directory;
-use api::problem::Code;
-use api::problem::Problem;
-use api::view::{Check, Status};
+use api::problem::{Code, Problem};
+use api::status::{Check, Status};
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};

@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use api::events::PolicyEvent;
-use api::view::{ComingRule, RuleView, RulesView, SlotRules, non_empty};
+use api::json::non_empty;
+use api::policies::{ComingRule, RuleView, RulesView, SlotRules};
 use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex, PolicyEventKind, RoundId};
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};

@@ -7,7 +7,8 @@ mod object;
 mod output;
 mod runner;
 
-use api::view::{HealthView, reading_numbers};
+use api::checks::HealthView;
+use api::members::reading_numbers;
 use config::{CommandLine, HealthConfig};
 use kernel::model::members::ReadingNames;
 use prometheus_client::metrics::counter::Counter;

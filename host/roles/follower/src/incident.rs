@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::view::{IncidentView, NodeState, OutageView, StateView};
+use api::members::{IncidentView, NodeState, OutageView, StateView};
 use config::{PeerAddress, parse_address};
 use kernel::{NodeId, RoundId, Standing};
 use local::json_file::JsonFile;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::view::{Cause, CauseKind, NodeState};
+use api::members::{Cause, CauseKind, NodeState};
 use kernel::model::checks::CheckOutcome;
 use kernel::model::members::{AdmissionError, HelloRejection, Warning};
 use kernel::model::rounds::Presence;

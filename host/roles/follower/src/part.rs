@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api::checks::{HealthView, MemberChecks, ServiceView};
 use api::directory::Directory;
+use api::json as view;
+use api::members::MaintenanceWindow;
 use api::problem::Problem;
+use api::status::{Check, OwnStatus, Status};
 use api::typed::Typed;
-use api::view::{self, Check, HealthView, MaintenanceWindow, MemberChecks, OwnStatus, ServiceView, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;

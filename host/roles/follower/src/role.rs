@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use api::view::{IncidentView, NodeState, OutageView, StateView};
+use api::members::{IncidentView, NodeState, OutageView, StateView};
 use config::PeerAddress;
 use futures_util::future::try_join_all;
 use kernel::base::random::Random;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::name_of;
+use api::json::name_of;
 use kernel::model::members::{Member, Warning};
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use kernel::rules::members::unpaid::UnpaidMembers;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use api::view::{Cause, CauseKind};
+use api::members::{Cause, CauseKind};
 use kernel::{MemberNumber, Move, MoveCause, NodeId, RoundId, Standing};
 use store::{Store, StoreError};
 use wire::message::Incident;

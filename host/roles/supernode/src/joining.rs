@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use api::members::StateView;
 use api::problem::Problem;
-use api::view::StateView;
 use config::{Config, PeerAddress, parse_address};
 use kernel::model::access::{Applicant, TrustedRole};
 use kernel::model::members::AdmissionError;

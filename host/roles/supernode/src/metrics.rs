@@ -6,7 +6,7 @@ pub mod forecast;
 mod state;
 
 use api::problem::Code;
-use api::view::cause_names;
+use api::standing::cause_names;
 use kernel::Standing;
 use kernel::model::members::HelloRejection;
 use kernel::model::policies::{FaultKind, Slot};

@@ -12,15 +12,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::action::ActionKind::ListNodes;
+use api::checks::MemberChecks;
 use api::events::EventKind;
-use api::view::{Alert, AlertCode, Diagnosis, Evidence, MemberChecks};
+use api::members::{Diagnosis, Evidence};
+use api::status::{Alert, AlertCode};
 use kernel::NodeId;
 use local::json_file::JsonFile;
 use local::tasks::Tasks;
 use net::cluster_time::system_time_ms;
 use notify::senders::supers::ReportedMembers;
 use notify::{Notification, Sink};
-use open_alerts::{Change, OpenAlert, OpenAlerts};
 use raft::Group;
 use rest::Context;
 use rest::bus::{Audience, Event, Start, Update};
@@ -29,6 +30,7 @@ use tokio::time::MissedTickBehavior;
 use crate::SuperPart;
 use crate::alerts::{AlertTracker, Leader};
 use crate::checks::Checker;
+use open_alerts::{Change, OpenAlert, OpenAlerts};
 
 const EVENT_KINDS: &[EventKind] = &[EventKind::Standing, EventKind::Warning, EventKind::Owner, EventKind::Round];
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeBounds as _};
 
+use api::json::non_empty;
+use api::members::{Diagnosis, Evidence, NodeOutage, OutageView};
 use api::period::Period;
-use api::view::{Diagnosis, Evidence, NodeOutage, OutageView, non_empty};
 use kernel::model::members::{Member, Outage, OutageRow};
 use kernel::model::time::ClusterTime;
 use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::action::ActionKind::SetSetting;
 use api::action::Hint;
 use api::hint;
-use api::view::{self, RefusalView, RefusedNode};
+use api::status::{RefusalView, RefusedNode};
 use kernel::base::limits::{FULL_RETRY_ROUNDS, REFUSED_WAIT_MS};
 use kernel::model::members::{AdmissionError, HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
@@ -250,7 +250,7 @@ impl RefusedMembers {
     }
 
     /// `None` if no node is refused.
-    pub fn view(&self, state: &State) -> Option<view::Refusals> {
+    pub fn view(&self, state: &State) -> Option<api::status::Refusals> {
         let lists = self.0.read();
         let members =
             lists.members.iter().filter(|(node, _)| !state.members.get(node).is_some_and(Member::has_answered));
@@ -263,7 +263,7 @@ impl RefusedMembers {
         };
 
         let count = all.clone().count();
-        (count > 0).then(|| view::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
+        (count > 0).then(|| api::status::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
     }
 
     pub(crate) fn waiting(&self, state: &State) -> Option<WaitingMembers> {

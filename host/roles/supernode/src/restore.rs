@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use api::view::RestoreView;
+use api::restore::RestoreView;
 use config::{Config, Role, Storage};
 use kernel::model::records::Validator;
 use kernel::restore::backup::inventory::DueRecords;

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::ShadowStatus;
+use api::policies::ShadowStatus;
 use kernel::model::policies::{Policy, PolicyRow, ShadowRun, Slot};
 use kernel::replay::shadow::{RoundDifference, Shadow, StopReason};
 use kernel::rules::rounds::calls::DecisionInputs;

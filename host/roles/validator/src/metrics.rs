@@ -1,6 +1,6 @@
 //! The series of a validator: its connections, its signatures and the rounds that it checks.
 
-use api::view::{AlertCode, SigningPolicyView};
+use api::status::{AlertCode, SigningPolicyView};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::answer::Answer;
+use api::status::SigningPolicyView;
 use api::typed::Typed;
-use api::view::SigningPolicyView;
 use kernel::Digest;
 use local::json_file::JsonFile;
 use net::cluster_time::system_time_ms;
@@ -116,7 +116,7 @@ pub(crate) async fn run(name: String, part: Arc<ValidatorPart>, file: Option<Pat
 
 #[cfg(test)]
 mod tests {
-    use api::view::AlertCode;
+    use api::status::AlertCode;
     use kernel::RoundId;
 
     use super::*;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use api::directory::{Directory, ValidatorEntry};
+use api::json::nonzero_round;
 use api::problem::Problem;
-use api::view::{Check, Status, ValidatorStatus, nonzero_round};
+use api::status::{Check, Status, ValidatorStatus};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use records::RecordsPart;

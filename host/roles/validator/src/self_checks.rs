@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::answer::Answer;
-use api::view::{Alert, AlertCode};
+use api::status::{Alert, AlertCode};
 use futures_util::future::join_all;
 use kernel::NodeId;
 use kernel::model::records::Validator;

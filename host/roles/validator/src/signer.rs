@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::SigningPolicyView;
+use api::status::SigningPolicyView;
 use futures_util::future::BoxFuture;
 use kernel::model::policies::{LimitSettings, Policy as _, Slot, WasiAnswers};
 use kernel::model::records::{Batch, BatchContents, Evidence, Validator, Validators, Witness};

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use api::view::Alert;
+use api::status::Alert;
 use config::PeerAddress;
 use kernel::{ClusterId, NodeId, RoundId};
 use local::retry::RetryDelay;
@@ -23,12 +23,11 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
-use wire::pb;
 use wire::pb::statements_client::StatementsClient;
-use wire::statements;
-use work::{Interruption, Work};
+use wire::{pb, statements};
 
 use crate::super_streams::ValidatorView;
+use work::{Interruption, Work};
 
 /// Timeout of a call. A large keyframe needs minutes on a slow connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(600);

@@ -15,7 +15,7 @@ use std::{fmt, io};
 
 use api::directory::Directory;
 use api::envelope::{Envelope, EnvelopeSignature};
-use api::view::to_json_text;
+use api::json::to_json_text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use config::input::{Limited, is_too_large};

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use api::checks::CheckView;
 use api::kinds::Place;
+use api::members::{Cause, NodeDetail, NodeView};
 use api::typed::Typed;
-use api::view::{Cause, CheckView, NodeDetail, NodeView};
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::model::checks::CheckOutcome;
@@ -308,10 +309,10 @@ fn is_only_certificate(causes: &[Typed<WarningCause>]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use api::members::ListMembership;
     use kernel::NodeId;
 
     use super::*;
-    use api::view::ListMembership;
 
     #[test]
     fn a_warning_is_new_only_with_a_new_cause() {

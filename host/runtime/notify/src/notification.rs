@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
+use api::members::{Cause, GroupCount, ListMembership, NodeState, OutageView};
 use api::text::{after_standing, format_utc, node_page};
-use api::view::{Cause, GroupCount, ListMembership, NodeState, OutageView};
 use config::Kind;
 use kernel::base::plain;
 use kernel::{Digest, NodeId, Standing};

@@ -10,7 +10,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::view::{NodeState, OutageView};
+use api::members::{NodeState, OutageView};
 use kernel::rules::members::outages::together;
 use kernel::{NodeId, RoundId};
 use serde::{Deserialize, Serialize};

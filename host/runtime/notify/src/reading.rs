@@ -1,8 +1,9 @@
 //! What notifications about outages need to know of a node. A super reads it from its state, a watcher from the API, and a
 //! follower from its own view.
 
-use api::pool::url_of;
-use api::view::{Cause, CauseKind, Diagnosis, Evidence, ListMembership, NodeDetail, NodeState, OutageView, name_of};
+use api::checks::url_of;
+use api::json::name_of;
+use api::members::{Cause, CauseKind, Diagnosis, Evidence, ListMembership, NodeDetail, NodeState, OutageView};
 use kernel::model::members::{Member, OutageCause};
 use kernel::rules::members::facts::LATELY_MS;
 use kernel::{NodeId, Standing, State};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::directory::Directory;
 use api::problem::{Code, Problem};
-use api::view::{Check, RecordsStatus, Status};
+use api::status::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
 use kernel::base::format::pluralize;
 use kernel::model::records::RecordSet;

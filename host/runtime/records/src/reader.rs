@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use api::action::ActionKind;
 use api::hint;
+use api::paging::SinceView;
 use api::problem::{Code, Problem};
-use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
+use api::records::{MissingRecords, RecordView, RecordsPage};
 use kernel::rules::records::absence::{Absence, Unsearched};
 use kernel::rules::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix};

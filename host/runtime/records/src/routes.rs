@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api::header;
 use api::problem::{Code, Problem};
-use api::view::{CertificateView, Submitted, header_text, signature_text};
+use api::records::{CertificateView, Submitted, header_text, signature_text};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, TRANSFER_ENCODING};

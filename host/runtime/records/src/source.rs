@@ -10,7 +10,7 @@ use api::action::ActionKind;
 use api::directory::Directory;
 use api::hint;
 use api::problem::{Code, Problem};
-use api::view::RecordView;
+use api::records::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::model::records::RecordSet;
 use kernel::{ClusterId, LogIndex, NodeId};

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::{Directory, SetError, Signers, ValidatorSet};
-use api::view::RecordRange;
+use api::records::RecordRange;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::model::records::{Certificate, ProofError, ProofScope, RecordSet, SealedBatch};

@@ -12,7 +12,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
 use api::events::EventKind;
-use api::view::to_json_text;
+use api::json::to_json_text;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use api::problem::{Code, Problem};
-use api::view::PageView;
+use api::settings::PageView;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{Uri, header};

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use api::directory::Directory;
 use api::problem::{Code, Problem};
-use api::view::{Check, PageView, Status};
+use api::settings::PageView;
+use api::status::{Check, Status};
 use axum::response::Response;
 use config::Role;
 use futures_util::future::BoxFuture;

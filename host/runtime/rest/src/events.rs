@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::App;
-use crate::access::{KnownOperator, guard};
-use crate::bus::{Audience, EventId, Gap, STORED_EVENTS, Start, Subscription, Update};
-use crate::paging::START;
 use api::events::{EventKind, LaggedEvent};
+use api::json::to_json;
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
-use api::view::to_json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -24,7 +20,11 @@ use utoipa::IntoParams;
 
 use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
+use crate::App;
+use crate::access::{KnownOperator, guard};
+use crate::bus::{Audience, EventId, Gap, STORED_EVENTS, Start, Subscription, Update};
 use crate::metrics::Metrics;
+use crate::paging::START;
 use crate::requester::Requester;
 
 /// Path of the route. The metric of response times leaves it out.

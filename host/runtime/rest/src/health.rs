@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
-use api::problem;
-use api::problem::{Code, Problem, ProblemTable};
-use api::view::{Check, Ready, to_json, to_json_text};
+use api::json::{to_json, to_json_text};
+use api::problem::{self, Code, Problem, ProblemTable};
+use api::status::{Check, Ready};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};

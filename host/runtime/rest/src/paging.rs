@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use api::paging::{HistoryLinks, PageLinks, SinceView};
 use api::problem::{Code, Problem};
-use api::view::{HistoryLinks, PageLinks, SinceView};
 use kernel::base::node_table::NodeTable;
 use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State as Cluster};
 use store::{Direction, LineKey, MoveKey, OutageKey, Page, Seek, Since};

@@ -3,11 +3,11 @@
 
 use api::action::ActionKind;
 use api::hint;
+use api::members::{AddMaintenanceBody, LabelTableBody, LiftMaintenanceBody, RemoveAbsentBody, SyncListBody};
+use api::points::{ClosePayoutBody, CompensateBody, ReturnPayoutBody};
+use api::policies::ActivateAllBody;
 use api::problem::{Code, Problem};
-use api::request::{
-    ActivateAllBody, AddMaintenanceBody, BanBody, CompensateBody, LiftBody, LiftMaintenanceBody, RemoveAbsentBody,
-};
-use api::view::{ClosePayoutBody, LabelTableBody, ReturnPayoutBody, SyncListBody};
+use api::standing::{BanBody, LiftBody};
 use axum::extract::{FromRequest, FromRequestParts as _, Query, Request};
 use axum::http::{Method, Uri};
 use config::json_input;

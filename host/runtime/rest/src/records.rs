@@ -8,7 +8,7 @@ use std::sync::Arc;
 use api::directory::parse_genesis;
 use api::period::Period;
 use api::problem::{Code, Problem};
-use api::view::{RecordView, RecordsPage};
+use api::records::{RecordView, RecordsPage};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};

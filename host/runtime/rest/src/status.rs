@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use api::json as view;
 use api::problem::Problem;
-use api::view;
-use api::view::Status;
+use api::status::Status;
 use axum::extract::State;
 use axum::response::Response;
 use kernel::ProtocolVersion;

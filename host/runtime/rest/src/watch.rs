@@ -7,9 +7,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use api::json::to_json;
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
-use api::view::{RecordView, to_json};
+use api::records::RecordView;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -22,14 +23,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use utoipa::IntoParams;
 
-pub use self::position::{After, RecordPosition, end_of_batch};
-pub use self::remark::Remark;
-pub use self::source::{BATCHES_PER_PAGE, BEFORE_SEALS, Page, Source, Start, is_gap};
 use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::App;
 use crate::records::parse_parameter;
 use crate::requester::Requester;
+
+pub use self::position::{After, RecordPosition, end_of_batch};
+pub use self::remark::Remark;
+pub use self::source::{BATCHES_PER_PAGE, BEFORE_SEALS, Page, Source, Start, is_gap};
 
 pub mod grpc;
 mod position;
@@ -133,7 +135,7 @@ impl StreamItem for event_stream::Item {
     }
 
     fn record(position: RecordPosition, record: &RecordView) -> Self {
-        Ok(Line::default().id(position.to_string()).event("record").data(api::view::to_json(record).to_string()))
+        Ok(Line::default().id(position.to_string()).event("record").data(to_json(record).to_string()))
     }
 
     fn position(position: RecordPosition) -> Option<Self> {

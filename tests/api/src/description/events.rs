@@ -7,7 +7,10 @@ use api::events::{
     ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
     ShadowEvent, SuspectEvent, WarningEvent,
 };
-use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
+use api::members::OwnerEvent;
+use api::rounds::RoundSummary;
+use api::standing::MoveView;
+use api::status::ChangeView;
 use utoipa::ToSchema;
 
 /// The data of the events of `GET /v1/events`: each field describes the data of the events with its name.

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use api::directory::Directory;
-use api::view::{CertificateView, signature_text};
+use api::records::{CertificateView, signature_text};
 use cluster::kit::program;
 use kernel::base::envelope::ATTESTATION_TYPE;
 use kernel::model::records::{Attestation, Record};

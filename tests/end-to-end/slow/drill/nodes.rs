@@ -7,8 +7,8 @@ use std::io::{BufRead as _, BufReader};
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, ensure};
-use api::view::explanation::Explanation;
-use api::view::{CauseKind, NodeDetail};
+use api::members::explanation::Explanation;
+use api::members::{CauseKind, NodeDetail};
 use cluster::kit::{
     Site, get, in_own_network, member_key, request, run, send_request, try_get, wait_for_rounds, wait_for_standing,
     wait_until_paid,

@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::anyhow;
+use api::status::AlertCode;
 use api::text::format_utc;
-use api::view::AlertCode;
 use cluster::kit::{
     Process, Site, get, program, repeat_if_paused, replace_super, run, start_followers, start_group, start_super,
     try_get, until, wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use api::view::AlertCode;
+use api::status::AlertCode;
 use cluster::kit::{Process, Site, get, program, seal_record, start_followers, start_super, until};
 use cluster::supers::FAKETIME;
 use kernel::model::records::BatchContents;

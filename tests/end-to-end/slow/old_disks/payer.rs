@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use api::points::{PayoutAnswer, PayoutRowView, PayoutView};
 use api::problem::Code;
-use api::view::{PayoutAnswer, PayoutRowView, PayoutView};
 use cluster::kit::{Site, find_member, get, request, run_with_leader, until};
 
 /// No refusal needs more attempts to be overcome.

@@ -1,6 +1,7 @@
 //! Submits records, and forges them with the keys of validators.
 
-use api::view::{RecordView, to_json};
+use api::json::to_json;
+use api::records::RecordView;
 use kernel::LogIndex;
 use kernel::base::envelope::ATTESTATION_TYPE;
 use kernel::model::records::certificate::leaves;

@@ -3,7 +3,7 @@
 use api::envelope::Envelope;
 use api::header::Header;
 use api::payload::PayloadKind;
-use commands::signed::Request;
+use commands::access::signed::Request;
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
     MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,

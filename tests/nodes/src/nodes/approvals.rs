@@ -1,5 +1,6 @@
 //! Tests a config file that names a policy without approvals.
 
+use api::status::Alert;
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
 use kernel::{FeatureLevel, LogIndex, Operation};
 
@@ -18,7 +19,7 @@ async fn reload_unapproved(node: &Node, config: &Config) -> Digest {
     unapproved.policy
 }
 
-fn approval_alerts(node: &Node) -> Vec<api::view::Alert> {
+fn approval_alerts(node: &Node) -> Vec<Alert> {
     let mut alerts = node.context().part::<SuperPart>().unwrap().alerts.health().alerts();
     alerts.retain(|alert| alert.code == "policy_unapproved");
     alerts

@@ -3,7 +3,7 @@
 //! Each step follows from the cluster's state, so a step that fails is repeated after the next round.
 
 use api::payload::{All, ClaimAmount, ClaimPayload, OwnerPayload, Payload, PayoutAddressPayload};
-use commands::signed::{Request, Signer};
+use commands::access::signed::{Request, Signer};
 use kernel::model::points::PayoutRequest;
 use kernel::{Amount, AuthMethod, Command, NodeId, Operate};
 use net::keys::NodeKey;

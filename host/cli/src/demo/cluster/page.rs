@@ -1,6 +1,6 @@
 //! The texts of the demo's first page. They explain pingward, which the console itself does not.
 
-use api::view::PageView;
+use api::settings::PageView;
 use kernel::Operation;
 use kernel::model::settings::page::PageChange;
 

@@ -1,7 +1,7 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
-use api::view::NodeState;
-use api::view::explanation::Explanation;
+use api::members::NodeState;
+use api::members::explanation::Explanation;
 use kernel::model::members::Member;
 use kernel::model::policies::Slot;
 use kernel::{Digest, NodeId, State};

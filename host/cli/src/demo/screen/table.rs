@@ -1,9 +1,10 @@
 //! The table of followers, with as many rows and columns as fit.
 
-use crate::text::{Columns, NONE};
-use api::view::NodeState;
+use api::members::NodeState;
 use commands::text::wrap::{sanitize, text_width};
 use kernel::Standing;
+
+use crate::text::{Columns, NONE};
 
 const HEADINGS: [&str; 10] = ["name", "key", "state", "standing", "strikes", "balance", "wallet", "penalty", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.

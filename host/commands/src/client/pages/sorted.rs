@@ -3,9 +3,10 @@
 //! A position in a sorted list is a value, such as a balance. A round between two pages can move unread rows in front
 //! of that position, and rows that were read behind it. Keys do not move, so the rows are read by key and sorted here.
 
+use api::members::NodeView;
+use api::points::RewardView;
 use api::problem::Problem;
 use api::sorting::{NodeField, RewardField, SortValue, compare, parse_sort};
-use api::view::{NodeView, RewardView};
 use rest::paging::MAX_PAGE_ITEMS;
 use serde_json::{Map, Value};
 

@@ -4,8 +4,9 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
+use api::json::to_json;
 use api::problem::Code;
-use api::view::{RecordRange, to_json};
+use api::records::RecordRange;
 use kernel::model::records::{RecordSet, SealedBatch};
 use kernel::{Genesis, LogIndex};
 use serde_json::{Value, json};
@@ -19,8 +20,8 @@ use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
 use crate::progress::progress_bar;
-use crate::records::backup_contents::{BackupContents, backup_failure};
 use crate::records::saved::ranges::sequences_text;
+use crate::restore::backup_contents::{BackupContents, backup_failure};
 use crate::text::note;
 
 /// `keys_failure` says why the node has refused `--keys`.

@@ -9,8 +9,8 @@ use super::HINT;
 use crate::failure::Failure;
 use crate::files::{self, input_name, is_standard, read_failure};
 use crate::progress::{BackupBar, ProgressBar, bytes_bar, download_line};
-use crate::records::backup_contents::backup_failure;
 use crate::records::saved::file::{SavedFile, SavedRecord};
+use crate::restore::backup_contents::backup_failure;
 
 /// An export has a record within this many bytes, even if its start is damaged.
 const HEAD_BYTES: usize = 1 << 20;

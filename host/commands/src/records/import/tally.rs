@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use api::view::{ImportRefusal, ImportedRecords, RecordRange};
+use api::records::{ImportRefusal, ImportedRecords, RecordRange};
 use kernel::model::records::RecordSet;
 use serde::Serialize;
 
-use crate::records::backup_contents::LACKING_HINT;
+use crate::restore::backup_contents::LACKING_HINT;
 
 /// Why intact records are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

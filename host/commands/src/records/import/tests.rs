@@ -1,4 +1,4 @@
-use api::view::{ImportRefusal, RefusedBatch};
+use api::records::{ImportRefusal, RefusedBatch};
 use kernel::Genesis;
 use kernel::model::records::Verdict;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::problem::Code;
-use api::view::{ImportRefusal, ImportedRecords};
+use api::records::{ImportRefusal, ImportedRecords};
 use kernel::model::records::{RecordSet, SealedBatch};
 use wire::records::write_import;
 

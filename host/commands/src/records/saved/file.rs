@@ -4,7 +4,7 @@ use std::io::Read;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use api::view::{RecordView, Submitted};
+use api::records::{RecordView, Submitted};
 use kernel::base::plain;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! The authors of records: the options that require one, and the lines that name them.
 
-use api::view::RecordView;
+use api::records::RecordView;
 use clap::Args;
 use kernel::NodeId;
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use api::view::RecordView;
+use api::records::RecordView;
 use kernel::Genesis;
 
 use super::spool::Spool;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::directory::{Directory, KnownSet, SetStatus, parse_genesis};
-use api::view::to_json;
+use api::json::to_json;
 use kernel::model::records::SetId;
 use serde::Serialize;
 use serde_json::Value;

@@ -1,8 +1,8 @@
 //! Checks the output of `statement get` offline.
 
 use api::directory::{Directory, Signers};
+use api::points::HoldingView;
 use api::typed::Typed;
-use api::view::HoldingView;
 use kernel::model::points::{SignedStatement, Statement};
 use kernel::model::records::{ProofScope, SetId};
 use kernel::rules::points::statement::{Holding, HoldingProof};
@@ -96,7 +96,7 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
 
 #[cfg(test)]
 mod tests {
-    use api::view::to_json;
+    use api::json::to_json;
     use kernel::base::envelope::STATEMENT_TYPE;
     use kernel::model::points::Wallet;
     use kernel::rules::points::statement::StatementTree;

@@ -1,7 +1,8 @@
 //! What `verify` says about the valid records of a file: their number, time, authors, range and gaps.
 
 use api::directory::Directory;
-use api::view::{RecordRange, RecordView, to_json};
+use api::json::to_json;
+use api::records::{RecordRange, RecordView};
 use kernel::Genesis;
 use kernel::model::records::{RecordSet, SetId, Verdict};
 use serde_json::Value;

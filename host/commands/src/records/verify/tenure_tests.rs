@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use api::directory::SetName;
 use api::header::Header;
-use api::view::HoldingView;
+use api::points::HoldingView;
 use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE, STATEMENT_TYPE, TIME_TYPE};
 use kernel::base::random::Random;
 use kernel::model::points::{SealStatement, SignedStatement, Statement};

@@ -53,7 +53,7 @@ fn sample(verdict: Verdict) -> (RecordView, Directory) {
     sample_at(verdict, 1, 11)
 }
 
-pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (RecordView, Directory) {
+pub(crate) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (RecordView, Directory) {
     let author = key(9);
     let signed_record = |body: &str| {
         let header = Header { cluster: cluster().to_string(), nonce: body.into(), expires_ms: 5 };

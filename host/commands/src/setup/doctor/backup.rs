@@ -1,6 +1,6 @@
 //! Reports the age of the cluster's last backup.
 
-use api::view::BackupStatus;
+use api::status::BackupStatus;
 use kernel::restore::backup::{DAILY_MAX_AGE_HOURS, is_overdue};
 
 use super::Finding;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use api::view::HistoryReach;
+use api::rounds::HistoryReach;
 use config::{Config, Role, Storage};
 use kernel::replay::history_reach::Reach;
 use local::files::DAMAGED_EXTENSION;

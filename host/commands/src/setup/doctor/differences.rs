@@ -1,7 +1,8 @@
 //! Compares a super's config file with the settings and policies of its cluster. Scheduled changes count as made.
 
+use api::policies::{PoliciesView, PolicyView};
+use api::settings::SettingsView;
 use api::text::{set_command, stage_command};
-use api::view::{PoliciesView, PolicyView, SettingsView};
 use config::{Component, Config, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::model::members::AdmissionMode;

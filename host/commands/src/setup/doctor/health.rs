@@ -1,6 +1,6 @@
 //! Runs a follower's health command, and shows what it printed after a warning or an error.
 
-use api::view::{reading_numbers, readings_text};
+use api::members::{reading_numbers, readings_text};
 use config::{CommandLine, Config};
 use follower::health::{HealthFailure, HealthRunner, Output, Printed};
 use kernel::base::plain;

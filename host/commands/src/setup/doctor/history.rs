@@ -1,6 +1,6 @@
 //! Reports how far back a super's history reaches, from its status or from its file.
 
-use api::view::HistoryReach;
+use api::rounds::HistoryReach;
 
 use super::Finding;
 

@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use api::checks::ServiceView;
 use api::directory::{Directory, ValidatorEntry};
+use api::members::{NodeState, StateView};
+use api::policies::{PoliciesView, PreviousPolicy};
 use api::problem::Code;
+use api::rounds::HistoryReach;
+use api::status::{Alert, AlertCode, OwnStatus, Status};
 use api::typed::Typed;
-use api::view::{
-    Alert, AlertCode, HistoryReach, NodeState, OwnStatus, PoliciesView, PreviousPolicy, ServiceView, StateView, Status,
-};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -497,7 +499,7 @@ fn assess_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use api::view::FailureView;
+    use api::policies::FailureView;
     use kernel::ClusterId;
 
     use super::*;

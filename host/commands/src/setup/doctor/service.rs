@@ -1,6 +1,6 @@
 //! Checks a follower's service from a super.
 
-use api::view::CheckView;
+use api::checks::CheckView;
 use config::{Config, PeerAddress};
 use kernel::model::checks::{CheckMode, CheckOutcome, HostReason, Transport};
 use net::connect::{LocalEndpoint, resolve};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::view::GroupStatus;
+use api::status::GroupStatus;
 use tokio::time::timeout;
 
 use super::Finding;

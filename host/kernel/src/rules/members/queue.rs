@@ -167,6 +167,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RowWrite;
     use crate::model::policies::MemoryPlace;
     use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Operation, Settings};

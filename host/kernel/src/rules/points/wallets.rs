@@ -49,6 +49,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RowWrite;
     use crate::Settings;
     use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 

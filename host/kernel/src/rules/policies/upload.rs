@@ -10,6 +10,7 @@ pub const fn is_large(size: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Digest;
     use crate::base::limits::COMPONENT_BYTES;
     use crate::transcripts::world::World;
     use crate::{Chunk, Command, FeatureLevel, Settings};

@@ -11,7 +11,7 @@ use crate::model::policies::interface::flag;
 use crate::rules::rounds::calls::DecisionInputs;
 use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 use crate::{
-    Command, Digest, FeatureLevel, Genesis, Leave, Operation, Points, Restore, RowWrite, Settings, Transfer,
+    Command, Digest, FeatureLevel, Genesis, Leave, Meta, Operation, Points, Restore, RowWrite, Settings, Transfer,
     Transferred, testing,
 };
 

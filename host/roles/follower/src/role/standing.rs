@@ -69,7 +69,7 @@ impl FollowerView {
 
 #[cfg(test)]
 mod tests {
-    use api::view::{IncidentView, NodeState};
+    use api::members::{IncidentView, NodeState};
     use kernel::model::rounds::Presence;
     use kernel::{MemberStatus, NodeId, Points, RoundId};
 

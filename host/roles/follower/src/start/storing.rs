@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::members::NodeState;
 use api::problem::Problem;
-use api::view::NodeState;
 use kernel::model::members::HelloRejection;
 use kernel::model::policies::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};

@@ -61,10 +61,12 @@ pub(super) fn time_jumped(health: &Health) -> Answer<TimeJump> {
 
 #[cfg(test)]
 mod tests {
+    use api::status::Alert;
+
     use super::*;
     use crate::alerts::condition::tests::member;
 
-    fn alerts(time: TimeHealth, clock: OwnClock, voters: u8) -> Vec<api::view::Alert> {
+    fn alerts(time: TimeHealth, clock: OwnClock, voters: u8) -> Vec<Alert> {
         let members = (1..=voters).map(|number| member(number, Some(true))).collect();
         Health { time, clock, members, ..Health::default() }.alerts()
     }

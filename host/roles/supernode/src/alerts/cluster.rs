@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::action::Hint;
-use api::view::{Alert, AlertCode, AlertScope, ClusterAlert, ClusterAlerts};
+use api::json::to_json_text;
+use api::status::{Alert, AlertCode, AlertScope, ClusterAlert, ClusterAlerts};
 use kernel::NodeId;
 use raft::Member;
 use wire::bulletin::{Bulletin, SharedAlert};
@@ -14,7 +15,7 @@ use wire::bulletin::{Bulletin, SharedAlert};
 type Key<'a> = (&'a str, &'a str, Option<(&'a str, &'a str)>);
 
 pub(super) fn share(Alert { code, about, summary, hint, hint_parts, is_first_hand, .. }: Alert) -> SharedAlert {
-    let hint_parts = hint_parts.as_ref().map(api::view::to_json_text).unwrap_or_default();
+    let hint_parts = hint_parts.as_ref().map(to_json_text).unwrap_or_default();
     SharedAlert { code: code.into(), about, summary, hint, hint_parts, is_first_hand }
 }
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::view::{Alert, HeldMember};
+use api::members::HeldMember;
+use api::status::Alert;
 use kernel::model::policies::Slot;
 use kernel::model::records::Validator;
 use kernel::model::rounds::LargeDeductions;

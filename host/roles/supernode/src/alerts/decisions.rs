@@ -3,7 +3,8 @@
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::{FailureView, HeldMember, PreviousPolicy, shares_silence};
+use api::members::{HeldMember, shares_silence};
+use api::policies::{FailureView, PreviousPolicy};
 use kernel::model::policies::{FuelUse, Slot};
 use kernel::model::rounds::{Observation, cause};
 use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
@@ -185,7 +186,7 @@ pub(super) fn held_moves(health: &Health) -> Answers<HeldMoves<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use api::view::Alert;
+    use api::status::Alert;
     use kernel::model::checks::{CommonCause, Failure};
     use kernel::model::members::QueueState;
     use kernel::model::members::facts::LastSeen;

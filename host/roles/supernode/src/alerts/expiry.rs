@@ -30,7 +30,7 @@ pub(super) fn token(operator: &NamedOperator, now_ms: u64) -> Option<ExpiringTok
 
 #[cfg(test)]
 mod tests {
-    use api::view::AlertCode;
+    use api::status::AlertCode;
     use kernel::Digest;
     use kernel::model::access::OperatorRole;
 

@@ -1,6 +1,6 @@
 //! Payouts that wait for a restore, or for its confirmation.
 
-use api::view::MissingRoundsView;
+use api::restore::MissingRoundsView;
 use kernel::{State, Super};
 
 #[derive(Clone, Debug)]

@@ -9,7 +9,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart};
+use api::members::{GroupCount, GroupTallies, GroupTally, OutageStart};
+use api::status::{Alert, AlertCode};
 use kernel::{RoundId, State};
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{Alert, AlertCode};
+use api::status::{Alert, AlertCode};
 
 use super::{Attention, Health, Wording, clock, decisions, network, supers, validators};
 use crate::findings::{Answer, Answers, Subject};

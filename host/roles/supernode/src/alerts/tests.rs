@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use api::view::AlertCode;
+use api::status::AlertCode;
 use config::TlsFiles;
 use kernel::model::access::{Forgery, NamedOperator, OperatorRole};
 use kernel::model::checks::{

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use api::view::{Alert, AlertCode, AlertScope};
+use api::status::{Alert, AlertCode, AlertScope};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;

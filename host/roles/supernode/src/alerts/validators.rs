@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::view::AlertCode;
+use api::status::AlertCode;
 use kernel::model::records::Validator;
 use kernel::rules::records::copies::Copies;
 use kernel::rules::time::clock::OwnClock;

@@ -7,7 +7,7 @@ mod policies;
 mod supers;
 mod validators;
 
-use api::view::Alert;
+use api::status::Alert;
 
 /// The facts of a problem.
 pub trait Wording {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::kinds::ConcernKind;
-use api::view::PolicyConcern;
+use api::policies::PolicyConcern;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;

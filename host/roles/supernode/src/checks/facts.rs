@@ -1,6 +1,7 @@
 //! The facts of each problem of the checks. A `name` is the display name of a super.
 
-use api::view::{AlertCode, OldPoolView};
+use api::checks::OldPoolView;
+use api::status::AlertCode;
 use kernel::model::checks::{CheckMode, CheckOutcome, Verdict};
 
 /// What the alert is about that the changed files share if they are too many.

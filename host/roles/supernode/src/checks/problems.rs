@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{AlertCode, OldPoolView};
+use api::checks::OldPoolView;
+use api::status::AlertCode;
 use kernel::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckedRound, HostReason, Verdict};
 use kernel::model::members::Member;
 use kernel::model::policies::Slot;

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::{CheckView, name_of};
+use api::checks::CheckView;
+use api::json::name_of;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use kernel::model::checks::{Endpoint, Host, HostReason, SpotChecks, SpotResult};

@@ -1,6 +1,6 @@
 //! The series about the cluster's last backup.
 
-use api::view::BackupStatus;
+use api::status::BackupStatus;
 use prometheus_client::metrics::gauge::ConstGauge;
 use rest::metrics::Series;
 

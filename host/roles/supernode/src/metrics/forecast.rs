@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use api::view::NetworkForecast;
+use api::members::NetworkForecast;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;

@@ -1,6 +1,7 @@
 //! The series that follow from the cluster's state.
 
-use api::view::{HealthState, MemberSummary, NodeState};
+use api::members::{MemberSummary, NodeState};
+use api::status::HealthState;
 use kernel::model::policies::Slot;
 use kernel::{Digest, Standing, State};
 use prometheus_client::metrics::family::Family;

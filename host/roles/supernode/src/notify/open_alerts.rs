@@ -5,7 +5,7 @@
 //!
 //! As in Prometheus, each degree of a problem is an alert of its own, which stays open while the problem is worse.
 
-use api::view::{Alert, AlertCode};
+use api::status::{Alert, AlertCode};
 use notify::Kind;
 use notify::delivery::AlertStatus;
 use serde::{Deserialize, Serialize};

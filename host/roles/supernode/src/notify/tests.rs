@@ -4,7 +4,7 @@ use std::future::ready;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use api::view::{NodeDetail, NodeObservation};
+use api::members::{NodeDetail, NodeObservation};
 use kernel::model::members::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
 use notify::condition::Condition;

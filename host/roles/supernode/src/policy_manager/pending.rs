@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::kinds::ConcernKind;
-use api::view::PolicyConcern;
+use api::policies::PolicyConcern;
 use config::PolicySource;
 use futures_util::FutureExt as _;
 use kernel::model::policies::Slot;

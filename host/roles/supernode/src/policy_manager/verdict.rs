@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::kinds::ConcernKind;
-use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
+use api::policies::{PolicyConcern, PolicyVerdict, Rehearsed};
 use config::builtin;
 use futures_util::future::BoxFuture;
 use kernel::model::policies::{PolicyRow, Slot};

@@ -5,7 +5,7 @@ use std::fmt;
 use api::action::ActionKind::{ApprovePolicy, ConfirmConcerns, ListPolicies};
 use api::action::Hint;
 use api::hint;
-use api::view::PolicyConcern;
+use api::policies::PolicyConcern;
 use kernel::model::approvals::ApprovalError;
 use kernel::model::policies::Slot;
 use kernel::{Digest, Rejection, State};

@@ -21,7 +21,7 @@ use api::action::ActionKind::{AddValidator, ListValidators, RetryAllBatches};
 use api::action::Hint;
 use api::directory::same_cluster;
 use api::hint;
-use api::view::lost_history_hint;
+use api::restore::lost_history_hint;
 use kernel::model::policies::Slot;
 use kernel::model::records::{Evidence, PolicyReadiness, RenewAttempt, ValidatorConnected};
 use kernel::rules::records::attempts::LostAttempts;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::view::RestoreStatus;
+use api::restore::RestoreStatus;
 use config::Config;
 use kernel::model::points::Payout;
 use kernel::model::records::SetId;

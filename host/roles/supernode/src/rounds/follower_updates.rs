@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use api::view::StateView;
+use api::members::StateView;
 use kernel::model::checks::{CheckMode, CheckedRound};
 use kernel::model::members::{HelloRejection, Warning};
 use kernel::rules::rounds::welcome::WelcomeContent;

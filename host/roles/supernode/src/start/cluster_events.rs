@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use api::json::name_of;
+use api::standing::cause_names;
 use api::text::capture_hint;
-use api::view::{cause_names, name_of};
 use kernel::model::policies::Slot;
 use kernel::rules::records::fee::RecordFee;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State};

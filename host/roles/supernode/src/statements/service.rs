@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::lost_history_hint;
+use api::restore::lost_history_hint;
 use kernel::model::restore::ValidatorAhead;
 use kernel::{Command, LogIndex, NodeId, Reply, RoundId, State};
 use net::grpc::Peer;

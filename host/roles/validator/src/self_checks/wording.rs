@@ -2,7 +2,8 @@
 
 use api::action::ActionKind::ListValidators;
 use api::hint;
-use api::view::{Alert, AlertCode, records_file_gone_hint};
+use api::records::records_file_gone_hint;
+use api::status::{Alert, AlertCode};
 
 use super::PeerReach;
 

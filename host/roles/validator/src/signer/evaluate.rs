@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::header;
-use api::view::lost_history_hint;
+use api::restore::lost_history_hint;
 use compiler::policy_log::log;
 use kernel::model::policies::{Fault, Policy, Slot};
 use kernel::model::records::certificate::leaves;

@@ -1,10 +1,12 @@
 //! The progress of a validator's checks, which outlives connections and leaders. Its checkpoint and its refusal also outlive
 //! the process.
 
-use std::io::{self, ErrorKind};
+use std::io;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use api::view::{AlertCode, lost_history_hint};
+use api::restore::lost_history_hint;
+use api::status::AlertCode;
 use compiler::replay::ReplayPolicies;
 use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::plain;

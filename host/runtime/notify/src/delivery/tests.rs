@@ -1,14 +1,14 @@
 use std::cell::RefCell;
 use std::future::ready;
 
-use api::view::{Cause, CauseKind, GroupCount, NodeState, OutageView};
+use api::members::{Cause, CauseKind, GroupCount, NodeState, OutageView};
 use config::Audience;
 use kernel::base::random::Random;
 use kernel::{NodeId, Standing};
 use serde_json::Value;
 
 use super::backlog::{CAPACITY, STORED};
-use super::message::{CONTENT_BYTES, MAIL_BYTES, TEXT_BYTES};
+use super::message::{CONTENT_BYTES, MAIL_BYTES, Message, TEXT_BYTES};
 use super::queue::{ATTEMPTS, END_REPEATS};
 use super::*;
 use crate::{Kind, Subject, Summary};

@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::members::{GroupCount, OutageStart, since_clause};
 use api::text::{by_name, format_utc};
-use api::view::{GroupCount, OutageStart, since_clause};
 use kernel::base::format::format_duration;
 use kernel::base::plain;
 

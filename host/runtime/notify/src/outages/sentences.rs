@@ -1,7 +1,7 @@
 //! The notifications about the beginning and the end of an outage.
 
+use api::members::{Cause, NodeState, OutageView};
 use api::text::format_utc;
-use api::view::{Cause, NodeState, OutageView};
 use kernel::base::format::format_duration;
 
 use super::Tracked;

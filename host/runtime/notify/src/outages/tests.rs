@@ -1,9 +1,10 @@
+use api::members::{Cause, CauseKind, ListMembership, NodeDetail};
 use kernel::Standing;
 use serde_json::json;
 
 use super::*;
-use crate::Kind::{self, Down, Gone, Up};
-use api::view::{Cause, CauseKind, ListMembership, NodeDetail};
+use crate::Kind;
+use crate::Kind::{Down, Gone, Up};
 
 fn key(number: usize) -> NodeId {
     (1..=u8::MAX).filter_map(|byte| NodeId::checked([byte; 32]).ok()).nth(number).unwrap()

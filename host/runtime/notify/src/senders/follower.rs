@@ -1,6 +1,6 @@
 //! What a follower has reported about its own outages. No super tells it of them in time, so it finds them itself.
 
-use api::view::{Cause, NodeState, OutageView};
+use api::members::{Cause, NodeState, OutageView};
 use kernel::Standing;
 use serde::{Deserialize, Serialize};
 

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::events::{EventKind, WarningEvent};
+use api::json::name_of;
 use api::kinds::OwnerEventKind;
+use api::members::{Cause, GroupTallies, OwnerEvent, successor};
+use api::standing::MoveView;
 use api::text::format_utc;
 use api::typed::Typed;
-use api::view::{Cause, GroupTallies, MoveView, OwnerEvent, name_of, successor};
 use kernel::model::checks::Expiry;
 use kernel::model::members::Member;
 use kernel::model::rounds::Presence;

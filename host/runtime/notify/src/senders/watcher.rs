@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::view::NodeDetail;
+use api::members::NodeDetail;
 use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -140,7 +140,7 @@ impl Reported {
 
 #[cfg(test)]
 mod tests {
-    use api::view::{Cause, CauseKind, ListMembership, NodeState, NodeView, OutageView};
+    use api::members::{Cause, CauseKind, ListMembership, NodeState, NodeView, OutageView};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 //! does not notice what it misses.
 
 use api::directory::Directory;
-use api::view::RecordRange;
+use api::records::RecordRange;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kernel::model::records::RecordSet;
 use kernel::model::records::validators::least_quorum;

@@ -2,36 +2,13 @@
 
 use std::sync::Arc;
 
+use api::access::{Identity, WhoAmI};
 use api::problem::Problem;
-use api::view::WhoAmI;
 use axum::Json;
 use axum::extract::{Request, State};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::{Caller, OperatorAuth};
 use crate::App;
-
-/// Who sent the request, and what a client without a token needs to sign one.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Identity {
-    #[serde(flatten)]
-    pub client: WhoAmI,
-    /// `token` or `socket`; null for a client without a token.
-    pub by: Option<&'static str>,
-    /// Whether this node answers reads without a token.
-    pub public: bool,
-    /// Whether this client sees the addresses of nodes.
-    pub shows_addresses: bool,
-    /// The key that has signed the client's token; null for other clients.
-    pub key: Option<String>,
-    /// Whether a key token shows more than no token: if reads are private or payout addresses hidden.
-    pub wants_key: bool,
-    /// The cluster, as `id#genesis`; null if this node does not know it yet.
-    pub cluster: Option<String>,
-    /// The cluster's time; null on a bootstrap node.
-    pub time_ms: Option<u64>,
-}
 
 /// Returns the name and the role of the client.
 ///

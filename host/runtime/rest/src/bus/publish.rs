@@ -1,14 +1,19 @@
 //! Converts what happens on a node to the events that clients see.
 
 use api::action::ActionKind;
+use api::checks::MemberChecks;
 use api::events::{
     ClaimEvent, ClockEvent, EventKind, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent, ShadowEvent,
     SuspectEvent, WarningEvent,
 };
 use api::kinds::RecordEventKind;
+use api::members::{OwnerEvent, StateView};
+use api::rounds::RoundSummary;
+use api::standing::MoveView;
+use api::status::{ChangeContext, ChangeView};
 use api::text::capture_hint;
 use api::typed::Typed;
-use api::{hint, view};
+use api::{hint, json as view};
 use kernel::model::policies::Slot;
 use kernel::model::records::Batch;
 use kernel::replay::shadow::RoundDifference;
@@ -25,7 +30,7 @@ impl Events {
         let now_ms = state.clock.stamp_ms;
         match event {
             ClusterEvent::Round(record) => {
-                self.publish(EventKind::Round, record.now_ms, view::RoundSummary::of(record));
+                self.publish(EventKind::Round, record.now_ms, RoundSummary::of(record));
             }
             ClusterEvent::Moved(moved) => self.publish_move(moved, state),
             ClusterEvent::Claimed { node, answer } => {
@@ -85,14 +90,14 @@ impl Events {
                 );
             }
             ClusterEvent::Changed(change) => {
-                let context = view::ChangeContext::read(std::slice::from_ref(change), state);
+                let context = ChangeContext::read(std::slice::from_ref(change), state);
                 let entry = change.clone();
-                let write = move || view::to_json_text(&view::ChangeView::of(&entry, &context));
+                let write = move || view::to_json_text(&ChangeView::of(&entry, &context));
                 let audience = if change.is_private() { Audience::Operators } else { Audience::Visitors };
                 self.publish_lazily(kind_of(change), audience, change.now_ms, Box::new(write));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
-                let event = view::OwnerEvent::of(node, *now_ms, change, state);
+                let event = OwnerEvent::of(node, *now_ms, change, state);
                 self.publish(EventKind::Owner, *now_ms, event);
             }
             ClusterEvent::Payout(payout) => self.publish(EventKind::Payout, payout.time_ms, PayoutEvent::of(payout)),
@@ -198,7 +203,7 @@ impl Events {
         let data = OwnRoundEvent {
             time_ms,
             round: status.round.0,
-            state: report.state.as_deref().map(view::StateView::from).unwrap_or_default(),
+            state: report.state.as_deref().map(StateView::from).unwrap_or_default(),
             presence: Typed::observed(status.presence),
             standing: status.standing.into(),
             reason: view::non_empty(&status.reason),
@@ -206,13 +211,13 @@ impl Events {
             wallet: status.wallet.0,
             warning: report.warning.as_ref().map(|warning| warning.text.clone()),
             earliest_return: report.until_ms,
-            checks: report.checks.as_ref().map(|checks| view::MemberChecks::own(status.round, checks)),
+            checks: report.checks.as_ref().map(|checks| MemberChecks::own(status.round, checks)),
         };
         self.publish(EventKind::Round, time_ms, data);
     }
 
     fn publish_move(&self, moved: &Move, state: &State) {
-        let data = view::MoveView::of(moved, state);
+        let data = MoveView::of(moved, state);
         if moved.to == Standing::Banned {
             self.publish(EventKind::Standing, moved.now_ms, &data);
             self.publish(EventKind::Ban, moved.now_ms, data);

@@ -1,9 +1,6 @@
 //! The stream of sealed records over gRPC.
 
-use crate::App;
-use crate::access::{OperatorAuth, Right, guard};
-use crate::input::ReadLevel;
-use crate::requester;
+use api::json::to_json;
 use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
@@ -17,6 +14,9 @@ use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
 use super::{After, RecordPosition, RecordView, Remark, StreamItem, WatchParams, open_stream};
+use crate::access::{OperatorAuth, Right, guard};
+use crate::input::ReadLevel;
+use crate::{App, requester};
 
 /// Maximum bytes of a request, which has a position and an author.
 const REQUEST_BYTES: usize = 1 << 10;
@@ -66,7 +66,7 @@ impl StreamItem for WatchItem {
     }
 
     fn record(position: RecordPosition, record: &RecordView) -> Self {
-        Ok(pb::WatchedRecord { id: position.to_string(), record: api::view::to_json(record).to_string() })
+        Ok(pb::WatchedRecord { id: position.to_string(), record: to_json(record).to_string() })
     }
 
     /// Clients expect a record in each message.

@@ -1,7 +1,7 @@
 //! What a stream says about the records that it does not send.
 
 use api::events::RecordsLaggedEvent;
-use api::view::RecordRange;
+use api::records::RecordRange;
 use kernel::base::format::pluralize;
 use kernel::model::records::RecordSet;
 

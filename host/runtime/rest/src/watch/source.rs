@@ -1,6 +1,6 @@
 //! Where a stream reads sealed records from.
 
-use api::view::RecordView;
+use api::records::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::{LogIndex, NodeId};
 

@@ -1,6 +1,6 @@
 //! The hints about supers that have a wrong state, forge requests or lie about a round.
 
-use api::view::AlertCode;
+use api::status::AlertCode;
 use cluster::kit::{
     Site, last_round, replace_super, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
 };

@@ -1,6 +1,6 @@
 //! Two of three supers are away while the third is restored from its own files, and then return.
 
-use api::view::AlertCode;
+use api::status::AlertCode;
 use cluster::kit::{Process, Site, get, last_round, run, run_err, seal_record, start_group, until, wait_for_round};
 
 use crate::hints::{alerts, command, operate, wait_for, wait_for_end, wait_for_voters};

@@ -1,6 +1,6 @@
 //! Tests the alerts of a group.
 
-use api::view::Alert;
+use api::status::Alert;
 use supernode::SuperPart;
 
 use super::*;

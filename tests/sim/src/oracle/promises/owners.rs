@@ -1,7 +1,7 @@
 //! A node that works gets no strike and is paid, whatever happens to supers, to other nodes and to the length of rounds.
 //! A node that fails or cheats earns nothing and is excluded, and it returns on probation after its repair.
 
-use api::view::NodeState;
+use api::members::NodeState;
 use kernel::Standing;
 
 use super::{Promise, SettledRound};

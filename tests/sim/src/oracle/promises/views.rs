@@ -1,6 +1,8 @@
 //! A node with an open outage stays among those that are not up, and the health of the network counts it.
 
-use api::view::{HealthState, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth, StateFilter};
+use api::checks::OldPoolView;
+use api::members::{NodeState, StateFilter};
+use api::status::{HealthState, MembersByActivity, NetworkHealth, PoolHealth};
 use kernel::State;
 
 use super::Promise;

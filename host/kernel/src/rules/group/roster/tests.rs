@@ -2,7 +2,7 @@ use super::*;
 use crate::model::members::Absence;
 use crate::model::rounds::{OpenRound, SeatReport, fact};
 use crate::transcripts::world::{SimulatedRound, World, node, policy};
-use crate::{Command, NodeId, Outcome, Settings, testing};
+use crate::{Command, NodeId, Outcome, RowWrite, Settings, testing};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);

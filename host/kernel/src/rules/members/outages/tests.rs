@@ -4,7 +4,7 @@ use super::*;
 use crate::model::members::OwnerAction;
 use crate::model::rounds::{cause, fact};
 use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{Command, FeatureLevel, Leave, Operation, Settings};
+use crate::{Command, FeatureLevel, Leave, Operation, RowWrite, Settings};
 
 /// A cluster without policies and with rounds of 10 s, in which A has served.
 fn cluster(level: FeatureLevel) -> World {

@@ -7,7 +7,7 @@ use crate::model::members::reliability::forecast::MILLION;
 use crate::model::members::reliability::past::KEPT_HOURS;
 use crate::model::members::{FailureRate, Member, Prior};
 use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{Command, Operation, SettingChange, Settings};
+use crate::{Command, Operation, RowWrite, SettingChange, Settings};
 
 /// A cluster of the members A, B and C, without policies.
 fn cluster() -> World {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::transcripts::world::{SimulatedRound, World, policy};
-use crate::{Answer, Command, FeatureLevel, Operation, RoundId, Settings};
+use crate::{Answer, Command, FeatureLevel, Operation, RoundId, RowWrite, Settings};
 
 /// A cluster whose members have 100 points each.
 pub(crate) fn cluster(level: FeatureLevel, members: u8) -> World {

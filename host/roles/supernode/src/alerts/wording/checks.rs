@@ -5,7 +5,7 @@ use std::fmt;
 use api::action::ActionKind::*;
 use api::action::{Action, Hint, Machine};
 use api::hint;
-use api::view::Alert;
+use api::status::Alert;
 use kernel::base::format::pluralize;
 use kernel::model::checks::pool::PASS_ROUNDS;
 use kernel::model::checks::{CheckMode, HostReason, Verdict};

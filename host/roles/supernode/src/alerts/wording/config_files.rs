@@ -3,7 +3,7 @@
 use api::action::ActionKind::{ApproveChange, CheckConfig, RestoreComponentFile, ShowStatus};
 use api::action::{Action, Hint, Machine};
 use api::hint;
-use api::view::{Alert, AlertCode};
+use api::status::{Alert, AlertCode};
 use kernel::rules::settings::config_file::Hold;
 use server::NotLoaded;
 

@@ -3,7 +3,9 @@
 use api::action::ActionKind::*;
 use api::action::{Action, Hint, Machine};
 use api::hint;
-use api::view::{Alert, AlertCode, GroupCount, lost_history_hint, since_clause};
+use api::members::{GroupCount, since_clause};
+use api::restore::lost_history_hint;
+use api::status::{Alert, AlertCode};
 use kernel::Super;
 use kernel::base::format::pluralize;
 use kernel::observe::rounds::link::{Path, PathState};

@@ -2,7 +2,8 @@
 
 use api::action::ActionKind::*;
 use api::hint;
-use api::view::{Alert, AlertCode, HeldMember};
+use api::members::HeldMember;
+use api::status::{Alert, AlertCode};
 use kernel::base::format::pluralize;
 use kernel::model::policies::FuelUse;
 use kernel::model::rounds::LargeDeductions;

@@ -5,7 +5,9 @@ use std::cmp::Ordering;
 use api::action::ActionKind::*;
 use api::action::{Action, Machine};
 use api::hint;
-use api::view::{Alert, AlertCode, back_up_first, lost_history_hint, records_file_gone_hint};
+use api::records::{back_up_first, records_file_gone_hint};
+use api::restore::lost_history_hint;
+use api::status::{Alert, AlertCode};
 use kernel::base::format::{format_duration, pluralize};
 
 use super::Wording;

@@ -1,4 +1,4 @@
-use api::view::Alert;
+use api::status::Alert;
 use kernel::model::checks::{CommonCause, Failure};
 use kernel::model::members::facts::LastSeen;
 use kernel::model::rounds::{Excuse, Indexed, RoundFacts};

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use api::kinds::ConcernKind;
+use api::policies::{PolicyConcern, PolicyVerdict, Rehearsed};
 use api::sentences::Sentence as _;
-use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
 use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, PolicyRow, Reward, Slot};
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, NoAnswer, Rehearsal};

@@ -1,7 +1,7 @@
 //! The signs of [lost history](kernel::restore::hold) in a validator's hello.
 
 use api::action::ActionKind;
-use api::view::lost_history_hint;
+use api::restore::lost_history_hint;
 use kernel::{ClusterId, Command, NodeId, Reply};
 use wire::records::ValidatorHello;
 

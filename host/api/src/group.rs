@@ -1,0 +1,5 @@
+//! The group of supers.
+
+mod supers;
+
+pub use supers::*;

@@ -1,0 +1,46 @@
+//! The nodes that the supers watch: their lists, labels, owners, maintenance and outages.
+
+mod cause;
+mod detail;
+mod diagnosis;
+pub mod explanation;
+mod forecast_fit;
+mod groups;
+mod incident;
+mod keys;
+mod label_table;
+mod list_labels;
+mod lists;
+mod maintenance;
+mod nodes;
+mod outages;
+mod overview;
+mod owner;
+mod queue;
+mod readings;
+mod reliability;
+mod state;
+mod summary;
+mod warnings;
+
+pub use cause::*;
+pub use detail::*;
+pub use diagnosis::*;
+pub use forecast_fit::*;
+pub use groups::*;
+pub use incident::*;
+pub use keys::*;
+pub use label_table::*;
+pub use list_labels::*;
+pub use lists::*;
+pub use maintenance::*;
+pub use nodes::*;
+pub use outages::*;
+pub use overview::*;
+pub use owner::*;
+pub use queue::*;
+pub use readings::*;
+pub use reliability::*;
+pub use state::*;
+pub use summary::*;
+pub use warnings::*;

@@ -1,0 +1,5 @@
+//! Backups, and restores from them.
+
+mod report;
+
+pub use report::*;

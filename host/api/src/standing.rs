@@ -1,0 +1,5 @@
+//! Bans and other changes of standing.
+
+mod bans;
+
+pub use bans::*;

@@ -1,0 +1,5 @@
+//! Corrections of the cluster's time.
+
+mod rewind;
+
+pub use rewind::*;

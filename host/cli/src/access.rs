@@ -1,0 +1,4 @@
+//! Who may join the cluster, and who may operate it.
+
+pub mod operators;
+pub mod token;

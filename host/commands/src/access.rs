@@ -1,0 +1,3 @@
+//! Who may join the cluster, and who may operate it.
+
+pub mod signed;

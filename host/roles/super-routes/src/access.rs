@@ -1,6 +1,0 @@
-//! Who may join the cluster, and who may operate it.
-
-pub mod keys;
-pub mod operators;
-pub mod own;
-pub mod permits;

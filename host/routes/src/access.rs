@@ -1,0 +1,6 @@
+//! Who may join the cluster, and who may operate it.
+
+pub mod operators;
+pub mod own;
+pub mod permits;
+pub(crate) mod signed;

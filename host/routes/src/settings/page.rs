@@ -1,0 +1,35 @@
+//! The texts of the network's first page.
+
+use api::problem::Problem;
+use api::settings::{PageBody, PageView};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::Operation;
+use rest::input::{JsonBody, QueryParams, ReadQuery};
+
+use crate::App;
+use crate::conditions::{ChangeAuthor, Tagged};
+use crate::operate::apply_change;
+use crate::response::ChangeResponse;
+
+/// Returns the title, the text and the notice that the first page shows to visitors.
+#[utoipa::path(get, path = "/v1/page", tag = "read", params(ReadQuery), responses((status = 200, body = PageView)))]
+pub async fn page(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<Tagged<PageView>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    app.read(freshness, |state| (Some(state.page_tag()), PageView::of(state))).await.map(Tagged::uncached)
+}
+
+/// Changes the texts of the first page. They are plain text, and apply at once.
+#[utoipa::path(put, path = "/v1/page", tag = "operator", request_body = PageBody, responses((status = 200, body = PageView)))]
+pub async fn set_page(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<PageBody>,
+) -> Result<ChangeResponse<PageView>, Problem> {
+    let (change, reason) = body.into_change();
+    apply_change(&app, by, reason, Operation::SetPage(Box::new(change))).await?;
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(PageView::of).await?))
+}
