@@ -3,18 +3,15 @@
 
 mod imports;
 mod sets;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeSet;
 
 use config::PeerAddress;
 use kernel::base::envelope::{DIRECTORY_TYPE, verify};
-use kernel::{ClusterId, Genesis, NodeId, Signature, State};
+use kernel::{ClusterId, Genesis, NodeId, Signature};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use self::sets::{set_entries, tenure_entries};
 use crate::envelope::{Envelope, from_base64};
 use crate::records::{RecordFeeView, RecordRange};
 
@@ -144,56 +141,6 @@ pub enum DirectoryError {
 }
 
 impl Directory {
-    /// Builds the directory from the state. `now_ms` is ms since 1970.
-    pub fn of(state: &State, now_ms: u64) -> Self {
-        let supers = state.group.seats.iter().map(|row| SuperEntry {
-            node: row.holder.node.to_string(),
-            name: row.holder.name.clone(),
-            address: row.holder.address.clone(),
-            seat: row.seat.0,
-        });
-
-        let validators = &state.records.validators;
-        let set = validators.set.iter().map(|validator| ValidatorEntry {
-            node: validator.node.to_string(),
-            name: validator.name.clone(),
-            address: validator.address.clone(),
-        });
-
-        let cluster = |genesis| ClusterId { genesis, ..state.group.cluster.clone() }.to_string();
-        let earlier = validators.earlier.iter().flatten();
-
-        Self {
-            cluster: state.group.cluster.to_string(),
-            version: state.group.applied.0,
-            time_ms: now_ms,
-            supers: supers.collect(),
-            validators: ValidatorSet {
-                version: validators.version,
-                quorum: state.quorum() as u64,
-                set: set.collect(),
-                sets: set_entries(&validators.sets, validators.limits.as_ref()),
-                tenures: Some(tenure_entries(validators.limits.as_ref())),
-                earlier: earlier
-                    .map(|incarnation| EarlierEntry {
-                        cluster: cluster(incarnation.genesis),
-                        sets: set_entries(&incarnation.sets, incarnation.limits.as_ref()),
-                        tenures: tenure_entries(incarnation.limits.as_ref()),
-                        end: incarnation.end.map(Into::into),
-                        reopened: incarnation.reopened.iter().flatten().copied().collect(),
-                    })
-                    .collect(),
-                sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
-                given_up: RecordRange::all_of(&state.given_up_records()),
-                confirmed_ms: Some(state.clock.confirmed_ms()),
-                cut_off: false,
-                record_fee: Some(RecordFeeView::of(state)),
-            },
-            ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
-            closed: state.is_closed(),
-        }
-    }
-
     /// Decodes an envelope, checks its signature, and returns the directory with its signer. It does not check whether
     /// the signer is trusted; use [`Directory::check_trust`] for that.
     pub fn open(bytes: &[u8]) -> Result<(Self, NodeId), DirectoryError> {

@@ -6,7 +6,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
+use kernel::{AuthMethod, Ip, RoundId};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -31,15 +31,6 @@ pub fn non_empty(text: &str) -> Option<String> {
 /// The round number; `None` for round 0, which stands for no round.
 pub const fn nonzero_round(round: RoundId) -> Option<u64> {
     if round.0 == 0 { None } else { Some(round.0) }
-}
-
-/// The display name of a member or super; `None` if it has none or is unknown. History names a member by the key of its
-/// time, so a replaced key has the name of its successor.
-pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
-    let member = state.members.get(node).or_else(|| state.members.get(&state.latest_key(node)));
-    let member = member.map(|member| member.profile.name.as_str());
-    let seat = || state.group.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
-    member.or_else(seat).and_then(non_empty)
 }
 
 /// Formats an IP address.

@@ -2,7 +2,6 @@
 
 mod cause;
 mod detail;
-mod diagnosis;
 pub mod explanation;
 mod forecast_fit;
 mod groups;
@@ -25,7 +24,6 @@ mod warnings;
 
 pub use cause::*;
 pub use detail::*;
-pub use diagnosis::*;
 pub use forecast_fit::*;
 pub use groups::*;
 pub use incident::*;

@@ -1,7 +1,7 @@
 //! The cluster's settings, and the texts of its first page.
 
 mod page;
-pub(crate) mod values;
+mod values;
 
 pub use page::*;
 pub use values::*;

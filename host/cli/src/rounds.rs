@@ -176,9 +176,8 @@ mod tests {
     use commands::client::decode;
     use serde_json::json;
 
-    use crate::testing::check;
-
     use super::*;
+    use crate::testing::check;
 
     #[test]
     fn a_round_shows_its_policies_and_their_faults() {

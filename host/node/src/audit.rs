@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 
-use api::json::name_of;
 use compiler::replay::ReplayPolicies;
 use kernel::model::points::{Payout, Statement};
 use kernel::replay::audit::summary::Summary;
@@ -11,6 +10,7 @@ use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use kernel::{ClusterId, Command, LogIndex, RoundId, State};
 use policy::Engine;
 use store::{HistoryRows, Store, StoreError, unpack_command};
+use views::name_of;
 
 /// Bytes of commands that are read at a time.
 const READ_BYTES: usize = 1 << 20;

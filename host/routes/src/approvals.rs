@@ -3,9 +3,7 @@
 //! The routes read and replace the list of approvers, show the changes that wait for them, and accept their signatures.
 
 use api::action::ActionKind;
-use api::approvals::{
-    ApprovalsView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved, SetApprovers,
-};
+use api::approvals::{ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved, SetApprovers};
 use api::change::Reason;
 use api::envelope::Envelope;
 use api::hint;
@@ -43,7 +41,7 @@ pub async fn approvers(
     let only_about = caller.only_about(&app);
     let freshness = app.await_freshness(query.level()).await?;
 
-    let read = app.read(freshness, move |state| check_reader(only_about, state).map(|()| ApproversView::of(state)));
+    let read = app.read(freshness, move |state| check_reader(only_about, state).map(|()| views::approvers_view(state)));
     read.await?.transpose()
 }
 
@@ -91,7 +89,7 @@ impl OpenRequest {
         let mut requests = state.change_requests(state.clock.stamp_ms);
         let open =
             requests.find(|open| number.parse() == Ok(open.number)).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
-        let request = ChangeRequestView::of(open, state).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
+        let request = views::change_request_view(open, state).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
 
         let sees_addresses = !state.hides_payout_addresses()
             || caller.is_operator()
@@ -149,7 +147,7 @@ pub async fn set_approvers(
         ])
     })?;
 
-    Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(views::approvers_view).await?))
 }
 
 /// Removes the approvers without their signatures, for a list that is wrong or whose keys are lost.
@@ -163,7 +161,7 @@ pub async fn reset_approvers(
     JsonBody(body): JsonBody<Reason>,
 ) -> Result<ChangeResponse<ApproversView>, Problem> {
     apply_change(&app, by, body.reason, Operation::ResetApprovers).await?;
-    Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(views::approvers_view).await?))
 }
 
 /// Approves a staged policy in the name of each signer.
@@ -183,7 +181,7 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
             slot: slot?.into(),
             digest: policy.into(),
             name: non_empty(&state.policies.get(&policy)?.description.name),
-            approvals: ApprovalsView::of(&policy, state)?,
+            approvals: views::approvals_view(&policy, state)?,
         })
     });
 
@@ -205,7 +203,8 @@ pub async fn approve_change(
     request: Request,
 ) -> Result<ChangeResponse<ChangeRequestView>, Problem> {
     let approval = store_approval(&app, read_command(&app, request, ChangeApprovalPayload::KIND).await?).await?;
-    let approved = app.read_changed(move |state| ChangeRequestView::of(state.approved_request(&approval).ok()?, state));
+    let approved =
+        app.read_changed(move |state| views::change_request_view(state.approved_request(&approval).ok()?, state));
     Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownRequest))?))
 }
 

@@ -3,7 +3,7 @@
 use api::action::ActionKind;
 use api::group::{AddBody, Agreed, MemberChanged, MemberView, Members, RemoveBody};
 use api::hint;
-use api::json::{name_of, non_empty, nonzero_round};
+use api::json::{non_empty, nonzero_round};
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -16,6 +16,7 @@ use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::parameters::NoBody;
 use rest::tag::Tag;
+use views::name_of;
 use wire::raft::{ChangeRequest, MembershipChange};
 
 use crate::App;

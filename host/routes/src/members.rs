@@ -27,9 +27,9 @@ pub mod uptimes;
 use api::action::ActionKind;
 use api::checks::MemberChecks;
 use api::hint;
-use api::members::{Cause, Diagnosis, Evidence, NodeDetail, NodeObservation, successor};
+use api::members::{Cause, NodeDetail};
 use api::problem::{Code, Problem};
-use api::standing::{MoveView, Moves};
+use api::standing::Moves;
 use api::text::format_utc;
 use axum::extract::State;
 use kernel::model::members::{AdmissionError, KeyStatus};
@@ -41,6 +41,7 @@ use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use store::{MoveKey, Store, StoreError};
 use supernode::group::Group;
 use supernode::incident::read_cause;
+use views::{Diagnosis, Evidence, NodeObservation, successor};
 
 use self::explain::last_failure::{read_last_failure, round_to_search};
 use self::observations::Observations;
@@ -125,10 +126,10 @@ fn describe(
 
     let Some(member) = state.members.get(node) else {
         let other = observations.others(state).remove(node).ok_or_else(|| unknown_node(node, state))?;
-        return Ok((None, NodeDetail::of_other(node, other, &observation, state)));
+        return Ok((None, views::other_detail(node, other, &observation, state)));
     };
 
-    let mut detail = NodeDetail::of(node, member, &observation, state);
+    let mut detail = views::node_detail(node, member, &observation, state);
     // The ban may have ended since its record was read.
     if ban_grounds.is_some() && member.ban(state.rounds.settled).is_some() {
         let evidence = Evidence { grounds: ban_grounds.as_ref(), ..Evidence::from(&observation) };
@@ -195,7 +196,7 @@ pub async fn moves(
 
             let with_causes = page.items.iter().zip(causes);
             Ok(Moves {
-                moves: with_causes.map(|(moved, cause)| MoveView::of(moved, state).caused_by(cause)).collect(),
+                moves: with_causes.map(|(moved, cause)| views::move_view(moved, state).caused_by(cause)).collect(),
                 links: history_links(&page, seek.as_ref(), since, state),
             })
         },

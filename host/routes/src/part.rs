@@ -44,7 +44,7 @@ impl SuperApi {
 impl RoleApi for SuperApi {
     fn page(self: Arc<Self>, app: &rest::App) -> Answer<'_, PageView> {
         let app = self.app(app);
-        Box::pin(async move { Ok(app.read(Freshness::LOCAL, PageView::of).await?.body) })
+        Box::pin(async move { Ok(app.read(Freshness::LOCAL, views::page_view).await?.body) })
     }
 
     fn routes(self: Arc<Self>, app: &rest::App) -> Routes {
@@ -102,9 +102,9 @@ impl RoleApi for SuperApi {
     fn directory(self: Arc<Self>, app: &rest::App) -> Answer<'_, Option<Directory>> {
         let now_ms = self.part.group.now_ms();
         let app = self.app(app);
-        Box::pin(
-            async move { Ok(Some(app.read(Freshness::LOCAL, move |state| Directory::of(state, now_ms)).await?.body)) },
-        )
+        Box::pin(async move {
+            Ok(Some(app.read(Freshness::LOCAL, move |state| views::directory(state, now_ms)).await?.body))
+        })
     }
 
     fn signed_directory(self: Arc<Self>, app: &rest::App) -> Answer<'_, Response> {
@@ -113,7 +113,7 @@ impl RoleApi for SuperApi {
         let app = self.app(app);
         Box::pin(async move {
             let freshness = app.await_linearizable().await?;
-            let read = app.read(freshness, move |state| key.sign_directory(&Directory::of(state, now_ms))).await?;
+            let read = app.read(freshness, move |state| key.sign_directory(&views::directory(state, now_ms))).await?;
             Ok(Json(read.body).into_response())
         })
     }

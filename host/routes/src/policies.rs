@@ -65,7 +65,7 @@ pub async fn policies(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<PoliciesView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let round_ids = app.read(freshness, PoliciesView::rounds).await?.body;
+    let round_ids = app.read(freshness, views::rounds_with_faults).await?.body;
 
     let part = app.part.clone();
     let read = app.history(
@@ -76,8 +76,8 @@ pub async fn policies(
         move |rounds, state| {
             let compiling: Vec<Digest> =
                 state.policies.keys().copied().filter(|policy| part.policies.is_compiling(policy)).collect();
-            let mut view = PoliciesView::of(state, &rounds);
-            view.show_compiling(part.node, &compiling);
+            let mut view = views::policies_view(state, &rounds);
+            views::show_compiling(&mut view, part.node, &compiling);
 
             // The end of a compilation changes the answer, but not the state. So the number of compilations is mixed
             // in too. Reversed, it lands in the highest bits, where it does not cancel out the other values.

@@ -24,7 +24,7 @@ pub async fn status(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<RestoreStatus>, Problem> {
-    app.read(app.await_freshness(query.level()).await?, RestoreStatus::of).await
+    app.read(app.await_freshness(query.level()).await?, views::restore_status).await
 }
 
 /// Parameters of the confirmation.

@@ -133,7 +133,7 @@ impl StoredRound {
 
     fn member(&self, at: usize, state: &Cluster) -> Option<RoundMember> {
         let checks = self.checks.as_ref().and_then(|checks| checks.of(at, state));
-        RoundMember::at(&self.record, at, checks, state)
+        views::round_member(&self.record, at, checks, state)
     }
 }
 

@@ -3,7 +3,7 @@
 use api::change::{EffectiveFrom, Warning};
 use api::policies::Difference;
 use api::problem::{Code, Problem};
-use api::settings::{SetBody, SettingKeys, SettingsChanged, SettingsPreview, SettingsView, ValueInUse};
+use api::settings::{SetBody, SettingKeys, SettingsChanged, SettingsPreview, SettingsView};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -31,7 +31,7 @@ pub async fn settings(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<SettingsView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let read = app.read(freshness, |state| (etag(state), SettingsView::of(state))).await?;
+    let read = app.read(freshness, |state| (etag(state), views::settings_view(state))).await?;
     Ok(Tagged::cacheable(read, &known))
 }
 
@@ -132,7 +132,7 @@ fn preview_changes(state: &Cluster, changes: &[SettingChange]) -> Result<Setting
         )
     });
 
-    let mut in_use = ValueInUse::all_of(&next, state);
+    let mut in_use = views::values_in_use(&next, state);
     in_use.retain(|value| changes.iter().any(|change| Settings::full_name(&change.key) == value.key));
     Ok(SettingsPreview { diff: Difference::of_settings(&current, &next), warnings, in_use, note })
 }

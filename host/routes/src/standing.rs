@@ -3,7 +3,7 @@
 use api::change::Changed;
 use api::members::Cause;
 use api::problem::{Code, Problem};
-use api::standing::{BanBody, BanView, Banned, Bans, LiftBody};
+use api::standing::{BanBody, Banned, Bans, LiftBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing, State as Cluster};
@@ -43,7 +43,7 @@ pub async fn bans(
             Ok((page, causes, store.moves_since()?))
         },
         move |(page, causes, since), state| Bans {
-            bans: page.items.iter().zip(causes).map(|(moved, cause)| BanView::of(moved, cause, state)).collect(),
+            bans: page.items.iter().zip(causes).map(|(moved, cause)| views::ban_view(moved, cause, state)).collect(),
             links: history_links(&page, seek.as_ref(), since, state),
         },
     )

@@ -5,11 +5,9 @@ use std::sync::Arc;
 use api::action::ActionKind;
 use api::checks::{ChecksStatus, RoundChecks};
 use api::json as view;
-use api::members::NetworkForecast;
 use api::problem::Problem;
-use api::records::RecordFeeView;
 use api::rounds::HistoryReach;
-use api::status::{BackupStatus, Check, ForgeryView, GroupStatus, Status};
+use api::status::{Check, GroupStatus, Status};
 use api::typed::Typed;
 use axum::response::{IntoResponse as _, Response};
 use kernel::model::checks::CheckMode;
@@ -57,7 +55,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
             // Commands may have been applied since the time was read.
             time_ms: Some(now_ms.max(state.clock.stamp_ms)),
             suspect: settled.map(|_| state.rounds.suspect),
-            record_fee: Some(RecordFeeView::of(state)),
+            record_fee: Some(views::record_fee_view(state)),
             group: Some(GroupStatus {
                 storage: if in_memory { "memory".into() } else { "disk".into() },
                 public_url,
@@ -89,10 +87,10 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 }),
                 closed: state.is_closed(),
                 admits_loopback: state.admission_mode().admits_loopback(own_part.advertises_loopback),
-                forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
+                forgeries: state.open_forgeries().map(|forgery| views::forgery_view(forgery, state)).collect(),
                 refusals: refused.view(state),
                 history: health.history.as_ref().map(HistoryReach::from),
-                backup: Some(BackupStatus::of(state, now_ms)),
+                backup: Some(views::backup_status(state, now_ms)),
                 alerts,
                 cluster_alerts,
             }),
@@ -239,7 +237,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
 
     let now_ms = part.group.now_ms();
-    add_backup(series, app.peek(move |state| BackupStatus::of(state, now_ms)).await?);
+    add_backup(series, app.peek(move |state| views::backup_status(state, now_ms)).await?);
 
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
@@ -252,6 +250,9 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
         add_summary(series, &summary.await?.body);
     }
 
-    add_forecast(series, &app.read_limited(Freshness::LOCAL, &app.capacity.counts, NetworkForecast::of).await?.body);
+    add_forecast(
+        series,
+        &app.read_limited(Freshness::LOCAL, &app.capacity.counts, views::network_forecast).await?.body,
+    );
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! The route of the pool: its formats, filters and tags.
 
-use api::checks::url_of;
 use api::payload::RetirementPayload;
 use axum::http::StatusCode;
 use kernel::model::checks::Service;
 use kernel::rules::members::list::key_of;
 use kernel::{Command, Join, Operation};
 use serde_json::{Value, json};
+use views::url_of;
 
 use super::checks::{NOT_FOUND, STALE};
 use super::rig::{Rig, RigOptions, id, key};

@@ -121,7 +121,7 @@ fn row<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 /// What a follower knows after its super's message; `None` if the super sends it none.
 fn follower_view(rig: &Rig, node: NodeId) -> Option<FollowerView> {
     let checked = rig.part.checks.latest();
-    let report = rig.group.read(|state| StateView::report(&node, checked.as_deref(), state)).unwrap();
+    let report = rig.group.read(|state| views::state_report(&node, checked.as_deref(), state)).unwrap();
     let mut view = FollowerView::default();
     match rig.group.read(|state| state.follower_status(&node)) {
         Ok(status) => {

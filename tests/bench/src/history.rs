@@ -12,7 +12,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::FeatureLevel;
-use network::{Network, PongData};
 use store::{Backup, Disk, KEYFRAME_ROUNDS, Store, TableUsage};
 use test_cluster::kit::try_until;
 
@@ -21,6 +20,7 @@ use crate::cluster::DefaultPolicies;
 use crate::figures::{print_minimum, print_target};
 use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{AS_NODE, SuperProcess};
+use network::{Network, PongData};
 
 /// The parts of history, and the numbers of their tables.
 const PARTS: [(&str, &[&str]); 6] = [

@@ -1,8 +1,8 @@
 //! The approvers of policies, and their approvals, as JSON.
 
-use kernel::model::approvals::{Approver, Approvers, ChangeRequest};
-use kernel::model::policies::{PolicyRow, Slot};
-use kernel::{Digest, NodeId, State};
+use kernel::model::approvals::Approver;
+use kernel::model::policies::Slot;
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -68,34 +68,6 @@ pub struct ChangeRequestDetail {
     pub payout: Option<PayoutPreview>,
 }
 
-impl ChangeRequestView {
-    /// Describes a request with the approvals that count; `None` if the cluster has no approvers.
-    pub fn of(request: &ChangeRequest, state: &State) -> Option<Self> {
-        let ChangeRequest { number, lines, expires_ms, approvals } = request;
-        let void = state.void_cause(request).map(|cause| cause.to_string());
-        let mut approvals = ApprovalsView::among(approvals, state.approvers()?);
-        approvals.approved &= void.is_none();
-        Some(Self { number: *number, change: lines.clone(), expires_ms: *expires_ms, approvals, void })
-    }
-}
-
-impl ApproversView {
-    /// Reads the approvers from the state.
-    pub fn of(state: &State) -> Self {
-        let approvers = state.approvers();
-        Self {
-            threshold: approvers.map_or(0, |approvers| approvers.threshold),
-            keys: approvers.iter().flat_map(|approvers| &approvers.keys).map(Into::into).collect(),
-            next_version: state.next_approvers_version(),
-            require: approvers.iter().flat_map(|it| it.scopes()).map(|scope| scope.name().into()).collect(),
-            requests: state
-                .change_requests(state.clock.stamp_ms)
-                .filter_map(|request| ChangeRequestView::of(request, state))
-                .collect(),
-        }
-    }
-}
-
 /// The approvals of a policy or a request. Only those of current approvers count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ApprovalsView {
@@ -107,25 +79,6 @@ pub struct ApprovalsView {
     pub signed: Vec<ApproverView>,
     /// The approvers that have not signed.
     pub missing: Vec<ApproverView>,
-}
-
-impl ApprovalsView {
-    /// The approvals of a policy, which need not be staged; `None` if policies need no approval.
-    pub fn of(policy: &Digest, state: &State) -> Option<Self> {
-        let keys: Vec<NodeId> = state.policies.get(policy).into_iter().flat_map(PolicyRow::approvals).collect();
-        Some(Self::among(&keys, state.approvers()?))
-    }
-
-    fn among(keys: &[NodeId], approvers: &Approvers) -> Self {
-        let has_signed = |approver: &&Approver| keys.contains(&approver.key);
-        let signed: Vec<ApproverView> = approvers.keys.iter().filter(has_signed).map(Into::into).collect();
-        Self {
-            approved: approvers.shortfall(keys.iter().copied()).is_none(),
-            threshold: approvers.threshold,
-            signed,
-            missing: approvers.keys.iter().filter(|approver| !has_signed(approver)).map(Into::into).collect(),
-        }
-    }
 }
 
 /// A policy after an approval.

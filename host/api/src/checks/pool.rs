@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use kernel::model::checks::{OldCause, Transport};
-use kernel::rules::checks::pool::OldPool;
-use kernel::{NodeId, RoundId, State};
+use kernel::model::checks::Transport;
+use kernel::{NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -85,17 +84,6 @@ impl OldPoolView {
     /// Describes a list that was last renewed in a round, which was settled at `since_ms`.
     pub fn new(since: RoundId, since_ms: u64, reason: OldReason) -> Self {
         Self { since_round: since.0, since_ms, reason, text: reason.text().into() }
-    }
-
-    /// The age of the cluster's pool; `None` unless it is old.
-    pub fn of(state: &State) -> Option<Self> {
-        let OldPool { since, since_ms, cause } = state.old_pool()?;
-        let reason = match cause {
-            OldCause::AllFailed => OldReason::AllFailed,
-            OldCause::Unchecked => OldReason::Unchecked,
-            OldCause::Restored => OldReason::Restored,
-        };
-        Some(Self::new(since, since_ms, reason))
     }
 }
 

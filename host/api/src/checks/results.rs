@@ -3,15 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::model::checks::{
-    CheckCounts, CheckMode, CheckOutcome, CheckReport, CheckResult, CheckedRound, HostReason, Service,
-};
-use kernel::{Digest, NodeId, RoundId, Seat, State};
+use kernel::model::checks::{CheckCounts, CheckMode, CheckOutcome, CheckResult, HostReason, Service};
+use kernel::{NodeId, RoundId, Seat};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::message::{CheckLine, OwnChecks};
 
-use crate::json::{name_of, non_empty};
+use crate::json::non_empty;
 use crate::members::StateView;
 use crate::typed::Typed;
 
@@ -125,40 +123,6 @@ impl MemberChecks {
             excused: Some(is_excused),
             supers,
         }
-    }
-
-    /// A member's spot check, or else its part of the last settled round; `None` if it has neither.
-    pub fn latest(node: &NodeId, checked: Option<&CheckedRound>, state: &State) -> Option<Self> {
-        Self::of_spot_check(node, state).or_else(|| {
-            let checked = checked?;
-            Some(Self::at(checked.round, &checked.checks, checked.queue.binary_search(node).ok()?, state))
-        })
-    }
-
-    /// A member's spot check, unless a round has a later result.
-    pub fn of_spot_check(node: &NodeId, state: &State) -> Option<Self> {
-        let spot = state.latest_spot_check(state.members.get(node)?)?;
-        let round = (state.rounds.settled, state.check_mode(), false);
-        let checks = Self::in_state(round, &[(spot.seat, spot.result)], Some(spot.policy), state);
-        Some(Self { spot_ms: Some(spot.time_ms.min(state.clock.stamp_ms)), ..checks })
-    }
-
-    /// The checks of the member at a position of a report. `state` must have the supers and the policies of that round.
-    pub fn at(round: RoundId, checks: &CheckReport, at: usize, state: &State) -> Self {
-        let results: Vec<_> = checks.by_seat(at).collect();
-        Self::in_state((round, checks.mode, checks.excused.get(at)), &results, checks.policy, state)
-    }
-
-    fn in_state(
-        round: (RoundId, CheckMode, bool),
-        results: &[(Seat, CheckResult)],
-        policy: Option<Digest>,
-        state: &State,
-    ) -> Self {
-        let policy = policy.and_then(|policy| state.policies.get(&policy));
-        let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
-        let name = |seat| name_of(state, &state.group.seats.iter().find(|row| row.seat == seat)?.holder.node);
-        Self::of(round, results, name, reasons)
     }
 
     /// The checks that a follower received with its standing after `round`.

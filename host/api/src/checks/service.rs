@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 pub use order::Order;
 pub use server::{Server, check_transport, dns_name, is_word, title};
-pub use url::{active_transport, sends_name, url_of};
+pub use url::{has_unchecked_name, sends_name, whole_url};
 
 /// Stands for a node's URL in the template of a line.
 pub const URL: &str = "{url}";

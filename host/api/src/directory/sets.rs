@@ -151,24 +151,6 @@ impl From<TenureView> for Tenure {
     }
 }
 
-pub(super) fn set_entries(sets: &[(u64, Vec<NodeId>)], limits: Option<&SetLimits>) -> Vec<SetEntry> {
-    let mut entries = Vec::with_capacity(sets.len());
-    for (version, keys) in sets {
-        let hides_keys = limits.is_some_and(|limits| limits.hides_keys(*version));
-        let keys = if hides_keys { Vec::new() } else { keys.iter().map(ToString::to_string).collect() };
-        let decision = limits.and_then(|limits| limits.withdrawals.get(version));
-        let withdrawn_ms = decision.filter(|it| it.is_withdrawn).map(|it| it.decided_ms);
-        let reinstated_ms = decision.filter(|it| !it.is_withdrawn).map(|it| it.decided_ms);
-        entries.push(SetEntry { version: *version, keys, withdrawn_ms, reinstated_ms });
-    }
-    entries
-}
-
-pub(super) fn tenure_entries(limits: Option<&SetLimits>) -> Vec<TenureEntry> {
-    let published = limits.into_iter().flat_map(SetLimits::published_tenures);
-    published.map(|(sets, tenure)| TenureEntry { sets: sets.into(), tenure: tenure.into() }).collect()
-}
-
 /// How people name a set: `3` in the current incarnation, or `GENESIS:3` in any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SetName {

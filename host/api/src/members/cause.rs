@@ -37,15 +37,18 @@ kernel::named_enum! {
 
 /// The steps that a member must pass to serve, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub enum Step {
+    /// It has a connection to a super.
     Connect,
+    /// It answers pings.
     Answer,
+    /// Its service passes the check.
     PassCheck,
 }
 
 impl CauseKind {
     /// Why no answer of a member counted in a round.
-    pub(super) fn of_silence(grounds: &Grounds) -> Self {
+    pub fn of_silence(grounds: &Grounds) -> Self {
         let has = |facts: u16| grounds.facts & facts != 0;
         if has(fact::MALFORMED | fact::FLOOD) {
             Self::InvalidMessages
@@ -69,7 +72,7 @@ impl CauseKind {
     }
 
     /// The step that failed; `None` if the member itself has not failed.
-    pub(super) const fn failed_step(self) -> Option<Step> {
+    pub const fn failed_step(self) -> Option<Step> {
         match self {
             Self::NoConnection | Self::Stopped | Self::Outdated => Some(Step::Connect),
             Self::NoAnswer | Self::LateAnswer | Self::InvalidMessages | Self::Silent => Some(Step::Answer),
@@ -119,7 +122,8 @@ impl CauseKind {
 
 /// What failed, before it is put into words.
 #[derive(Clone, Debug)]
-pub(super) struct Fault {
+pub struct Fault {
+    /// The kind of its cause.
     pub kind: CauseKind,
     /// The reason of a failed check, and its verdict, as far as they are known.
     reason: Option<String>,
@@ -140,6 +144,7 @@ impl Fault {
         Some(Self { kind: CauseKind::FailedCheck, reason: check.text.clone(), verdict })
     }
 
+    /// The fault with which an outage began.
     pub fn of_outage(cause: &OutageCause) -> Self {
         let (kind, verdict) = match *cause {
             OutageCause::FailedCheck { .. } => (CauseKind::FailedCheck, None),
@@ -173,6 +178,7 @@ impl Fault {
         })
     }
 
+    /// Whether the service failed its check.
     pub fn is_failed_check(&self) -> bool {
         self.kind == CauseKind::FailedCheck
     }

@@ -1,15 +1,14 @@
 //! The details of one node as JSON.
 
-use kernel::model::members::{Member, QueueState, Warning, WarningCause};
-use kernel::{Digest, NodeId, RoundId, Standing, State};
+use kernel::Digest;
+use kernel::model::members::WarningCause;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::nodes::{NodeObservation, NodeView, OtherNode, estimated_ms, other_view};
-use super::{Cause, Diagnosis, MaintenanceWindow, ObjectionView, OutageView, RetirementView};
+use super::nodes::NodeView;
+use super::{Cause, MaintenanceWindow, ObjectionView, OutageView, RetirementView};
 use crate::action::Action;
 use crate::checks::{MemberChecks, ServiceView};
-use crate::json::{non_empty, nonzero_round};
 use crate::kinds::Place;
 use crate::typed::Typed;
 
@@ -106,86 +105,4 @@ pub struct NodeDetail {
     pub server_name: Option<String>,
     /// Its latest checks; null if checks are off, if it was not in the queue, or if this super has just started.
     pub checks: Option<MemberChecks>,
-}
-
-impl NodeDetail {
-    /// Describes a member.
-    pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
-        let warning = observation.warning();
-        let profile = &member.profile;
-        let hot = &member.hot;
-        let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());
-
-        let until = if hot.standing.is_excluded() { nonzero_round(hot.until) } else { None };
-        let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
-        let reason = non_empty(&profile.reason);
-        let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
-
-        let ban = member.imposed_ban(state.rounds.settled).map(|ban| BanNow {
-            until_round: ban.until.0,
-            until_ms: estimated_ms(ban.until, state),
-            reason: reason.clone(),
-            over: ban.is_over,
-            missing: member.is_missing_despite_ban(state),
-        });
-        let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint(member));
-
-        let diagnosis = Diagnosis::of(node, member, observation.into(), state);
-        let outage = member.lasting_outage().map(|it| OutageView::diagnosed(it, &diagnosis, state.rounds.settled_ms));
-
-        Self {
-            node: NodeView::of(node, member, observation, state),
-            strikes: Some(hot.strikes),
-            ban,
-            reason,
-            cause: diagnosis.cause,
-            action: diagnosis.action,
-            outage,
-            outage_confirmed: member.confirmed_outage().is_some(),
-            decided_by: profile.decided_by.map(Into::into),
-            earliest_return: until_ms,
-            probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
-            maintenance,
-            objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
-            earlier_objections: earlier_objections.map(|objection| ObjectionView::of(node, objection, state)).collect(),
-            retirement: member.retirement().map(RetirementView::of),
-            next_owner_sequence: Some(member.next_owner_sequence()),
-            next_owner_key_sequence: member.owner_key().map(|_| member.sequence(true).next()),
-            earned: Some(hot.earned.0),
-            paid_out: Some(member.paid_out().0),
-            wallet: state.wallet_balance(node).0,
-            warning_causes: warning.iter().flat_map(|warning| &warning.causes).map(Into::into).collect(),
-            certificate_until_ms: warning.as_ref().and_then(Warning::certificate_until_ms),
-            warning: warning.map(|warning| warning.text),
-            same_key: observation
-                .same_key
-                .clone()
-                .map(|from| if observation.shows_addresses { from } else { "hidden".into() }),
-            last_up_round: nonzero_round(hot.last_up),
-            age_rounds: Some(hot.age),
-            joined_ms: Some(profile.joined_ms),
-            class: Some(profile.class),
-            group: Some(profile.network_group),
-            place: Some(place(hot.queue_state).into()),
-            service: profile.declared_service().filter(|_| endpoint.is_some()).map(ServiceView::from),
-            endpoint_approved: profile.approved_endpoint().is_some(),
-            server_name: endpoint.as_ref().and_then(|endpoint| endpoint.server_name()).map(Into::into),
-            checks: observation.checks.clone(),
-        }
-    }
-
-    /// Describes a super, a validator or a bootstrap node.
-    pub fn of_other(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation, state: &State) -> Self {
-        Self { node: other_view(node, other, observation), wallet: state.wallet_balance(node).0, ..Self::default() }
-    }
-}
-
-const fn place(state: QueueState) -> Place {
-    match state {
-        QueueState::Out => Place::Out,
-        QueueState::Entering => Place::Entering,
-        QueueState::Queued => Place::Queued,
-        QueueState::Leaving => Place::Leaving,
-        QueueState::Outdated | QueueState::OutOutdated => Place::Outdated,
-    }
 }

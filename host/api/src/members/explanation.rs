@@ -3,15 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::model::members::Member;
-use kernel::model::rounds::{Condition, Exception, Excuse, ExcuseKind, Observation, Presence, RoundFacts};
+use kernel::model::rounds::{Condition, Exception, ExcuseKind, Observation, Presence};
 use kernel::rules::members::owner::objection::ObjectionStatus;
-use kernel::{Digest, NodeId, Standing, State};
+use kernel::{Digest, NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::diagnosis::is_catching_up;
 use super::{
     Cause, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, NodeWarning, OutageView,
     ReliabilityView, StateView,
@@ -116,29 +114,6 @@ pub struct RoundExcuse {
     pub until_round: Option<u64>,
     /// Estimated end of that round, ms since 1970; null if it is settled.
     pub until_ms: Option<u64>,
-}
-
-impl RoundExcuse {
-    /// Describes an excuse. `state` gives the time of its end.
-    pub fn of(Excuse { kind, until }: Excuse, state: &State) -> Self {
-        Self {
-            kind: kind.into(),
-            reason: kind.reason().into(),
-            end: crate::sentences::excuse_end(kind).into(),
-            until_round: until.map(|round| round.0),
-            until_ms: until.filter(|round| *round > state.rounds.settled).map(|round| state.round_end_ms(round)),
-        }
-    }
-
-    /// Describes the excuse of the last settled round, of which the state knows more; `None` if there is none.
-    pub fn of_last_round(member: &Member, facts: RoundFacts, state: &State) -> Option<Self> {
-        let mut excuse = Self::of(facts.excuse?, state);
-        if is_catching_up(member, facts) {
-            excuse.reason =
-                "it follows a failure that most services shared, and the service gets time to catch up".into();
-        }
-        Some(excuse)
-    }
 }
 
 /// The observations of a member in a round.

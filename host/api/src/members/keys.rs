@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
+use kernel::NodeId;
 use kernel::model::members::{KeyStatus, Member, Terms};
-use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::json::{name_of, non_empty};
 use crate::paging::PageLinks;
 use crate::typed::Typed;
 
@@ -60,22 +59,6 @@ pub struct KeyView {
 }
 
 impl KeyView {
-    /// Describes a key; `None` if it has no status.
-    pub fn of(key: &NodeId, state: &State) -> Option<Self> {
-        let status = state.key_status(key)?;
-        let name = name_of(state, key);
-        let status_name = Self::status_name(status).into();
-        let view = Self { key: key.into(), name, status: status_name, ..Self::default() };
-
-        Some(match status {
-            KeyStatus::Admitted(terms) => Self { terms: terms.into(), ..view },
-            KeyStatus::Expelled { time_ms, reason } => {
-                Self { time_ms: Some(*time_ms), reason: non_empty(reason), ..view }
-            }
-            KeyStatus::Replaced { time_ms, by } => Self { time_ms: Some(*time_ms), successor: Some(by.into()), ..view },
-        })
-    }
-
     /// The value of the field `status`.
     pub const fn status_name(status: &KeyStatus) -> &'static str {
         match status {
@@ -94,11 +77,6 @@ pub struct Keys {
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,
-}
-
-/// The key that replaced a key; `None` if it was not replaced.
-pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
-    if let Some(KeyStatus::Replaced { by, .. }) = state.key_status(key) { Some(*by) } else { None }
 }
 
 /// An earlier key of a node.
@@ -136,20 +114,6 @@ pub struct Ownership {
     pub next_key: Option<Typed<NodeId>>,
     /// Its last 16 earlier keys, oldest first.
     pub former_keys: Vec<FormerKey>,
-}
-
-impl Ownership {
-    /// Reads a member's keys from the state.
-    pub fn of(node: &NodeId, member: &Member, state: &State) -> Self {
-        Self {
-            node: node.into(),
-            name: non_empty(&member.profile.name),
-            owner: member.owner_key().map(Into::into),
-            payout_address: member.payout_address().map(|address| address.as_str().into()),
-            next_key: state.next_key(node).map(Into::into),
-            former_keys: FormerKey::all_of(member),
-        }
-    }
 }
 
 /// The terms under which a key may join.

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use kernel::model::members::labels::Labels;
-use kernel::rules::members::labels::table::{LabelChange, LabelPlan};
-use kernel::{NodeId, State};
+use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::SkippedRows;
-use crate::json::non_empty;
-use crate::sentences::Sentence;
 use crate::typed::Typed;
 
 /// Labels for many members.
@@ -111,34 +107,4 @@ pub struct LabelChangeView {
     pub from: BTreeMap<String, String>,
     /// Its labels afterwards.
     pub to: BTreeMap<String, String>,
-}
-
-impl LabelsSet {
-    /// Describes a plan that was made with this state. The digest is left empty.
-    pub fn of(plan: &LabelPlan, state: &State) -> Self {
-        let map = |labels: &Labels| labels.iter().map(|(key, value)| (key.into(), value.into())).collect();
-        let change = |LabelChange { node, before, after }: &LabelChange| LabelChangeView {
-            node: node.into(),
-            name: state.members.get(node).and_then(|member| non_empty(&member.profile.name)),
-            from: map(before),
-            to: map(after),
-        };
-
-        Self {
-            changed: plan.changes.len() as u64,
-            unchanged: plan.unchanged,
-            others: plan.others,
-            changes: plan.changes.iter().map(change).collect(),
-            skipped: SkippedRows::all_of(&plan.skipped, |skip| skip.code()),
-            refused: plan.is_refused,
-            number_labels: plan.number_keys.iter().cloned().collect(),
-            notes: plan
-                .notes
-                .iter()
-                .map(Sentence::sentence)
-                .chain(state.values_lost_by_changes(&plan.changes).map(|lost| lost.to_string()))
-                .collect(),
-            ..Self::default()
-        }
-    }
 }

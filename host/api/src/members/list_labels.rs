@@ -1,24 +1,9 @@
 //! The values of labels that a sync removes or replaces, as JSON.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
-use kernel::State;
-use kernel::base::format::pluralize;
-use kernel::model::members::Member;
-use kernel::rules::members::list::sync::{RowEffect, SyncPlan};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-/// Most members that a text names. The answer to a long list has no room for the labels of every member.
-const NAMED_MEMBERS: usize = 5;
-
-/// What a sync does to the value of a label.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Effect {
-    Removed,
-    Replaced,
-}
 
 /// The members of a list whose value of one label disappears in the same way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -31,38 +16,4 @@ pub struct ListLabelChange {
     pub count: u64,
     /// The change in words, with the first members and their values.
     pub text: String,
-}
-
-impl ListLabelChange {
-    /// Compares each changed row of a plan with the last row of its member. The removals come first.
-    ///
-    /// A returning member counts as new, because the list may have given up a label while that member was dropped.
-    pub(super) fn all_of(state: &State, plan: &SyncPlan) -> Vec<Self> {
-        let mut groups = BTreeMap::<(Effect, &str), Vec<String>>::new();
-        for (_, node, row) in plan.changes.iter().filter(|(effect, ..)| *effect == RowEffect::Changed) {
-            let Some(entry) = state.members.get(node).and_then(Member::list_entry) else { continue };
-            for (key, old) in entry.labels.iter() {
-                let (effect, values) = match row.labels.get(key) {
-                    Some(new) if new == old => continue,
-                    Some(new) => (Effect::Replaced, format!("{old} to {new}")),
-                    None => (Effect::Removed, old.to_owned()),
-                };
-                groups.entry((effect, key)).or_default().push(format!("{} ({values})", row.id));
-            }
-        }
-
-        groups.into_iter().map(|((effect, key), members)| Self::of(key, effect, &members)).collect()
-    }
-
-    fn of(key: &str, effect: Effect, members: &[String]) -> Self {
-        let (kind, nodes) = match effect {
-            Effect::Removed => ("removed", pluralize(&members.len(), "node loses", "nodes lose")),
-            Effect::Replaced => ("replaced", pluralize(&members.len(), "node changes", "nodes change")),
-        };
-
-        let named = members.iter().take(NAMED_MEMBERS).map(String::as_str);
-        let more = (members.len() > NAMED_MEMBERS).then_some("…");
-        let text = format!("{nodes} the label `{key}`: {}", named.chain(more).collect::<Vec<_>>().join(", "));
-        Self { key: key.into(), kind: kind.into(), count: members.len() as u64, text }
-    }
 }

@@ -3,17 +3,15 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kernel::NodeId;
 use kernel::model::members::{Member, SyncSummary};
-use kernel::model::rounds::Condition;
-use kernel::rules::members::list::rows::{InputRow, Skip};
-use kernel::rules::members::list::sync::{RowEffect, SyncPlan};
-use kernel::{NodeId, State};
+use kernel::rules::members::list::rows::InputRow;
+use kernel::rules::members::list::sync::RowEffect;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::ListLabelChange;
 use super::label_table::LabelValue;
-use crate::json::non_empty;
 use crate::sentences::Sentence;
 use crate::typed::Typed;
 
@@ -46,36 +44,6 @@ pub struct ListView {
     /// The keys of the labels that its members have from their rows, including the dropped members.
     #[serde(default)]
     pub label_keys: BTreeSet<String>,
-}
-
-impl Lists {
-    /// Counts the members of each list.
-    pub fn of(state: &State) -> Self {
-        let mut lists = BTreeMap::<&str, ListView>::new();
-        for member in state.members.values() {
-            let Some(entry) = member.list_entry() else { continue };
-            let list = lists.entry(&entry.list).or_default();
-            for (key, _) in entry.labels.iter() {
-                if !list.label_keys.contains(key) {
-                    list.label_keys.insert(key.into());
-                }
-            }
-
-            if entry.is_dropped {
-                list.dropped += 1;
-            } else {
-                list.members += 1;
-                list.up += u64::from(state.facts_of(member).condition == Condition::Up);
-                list.claimed += u64::from(member.is_claimed());
-            }
-        }
-
-        let lists = lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect();
-        let labels = state.members.values().filter_map(|member| member.profile.labels.as_ref());
-        let keys: BTreeSet<&str> = labels.flat_map(|labels| labels.iter().map(|(key, _)| key)).collect();
-        let operator_label_keys = keys.into_iter().map(Into::into).collect();
-        Self { lists, policy_label_keys: state.active_label_keys(), operator_label_keys }
-    }
 }
 
 /// The row of a listed member. Such a member runs no follower: supers only check its endpoint.
@@ -248,24 +216,6 @@ impl SkippedRows {
 }
 
 impl ListSynced {
-    /// Describes a plan as a dry run without warnings.
-    pub fn of(state: &State, plan: &SyncPlan) -> Self {
-        let changes = plan.changes.iter().map(|(effect, node, row)| ListChange {
-            kind: effect.into(),
-            node: node.into(),
-            name: non_empty(&row.name()),
-            url: row.endpoint.to_string(),
-        });
-        Self {
-            dry_run: true,
-            changes: changes.collect(),
-            label_changes: ListLabelChange::all_of(state, plan),
-            skipped: SkippedRows::all_of(&plan.skipped, |skip: &Skip| skip.code()),
-            not_updated: plan.not_updated.clone(),
-            ..Self::of_summary(&plan.list, &plan.summary())
-        }
-    }
-
     /// Describes a sync by its numbers alone.
     pub fn of_summary(list: &str, summary: &SyncSummary) -> Self {
         let SyncSummary { members, added, returned, changed, dropped, unchanged, digest } = *summary;

@@ -1,12 +1,10 @@
 //! Windows of maintenance.
 
-use kernel::model::members::{Member, Window};
-use kernel::rules::members::owner::maintenance;
-use kernel::{NodeId, State};
+use kernel::NodeId;
+use kernel::model::members::Window;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::json::non_empty;
 use crate::kinds::WindowStatus;
 use crate::paging::PageLinks;
 use crate::typed::Typed;
@@ -36,16 +34,13 @@ impl MaintenanceWindow {
         self.reason.is_some()
     }
 
-    fn of((window, reason): (Window, Option<&str>), now_ms: u64, state: &State) -> Self {
-        Self { reason: reason.map(Into::into), ..Self::new(window, now_ms, window.is_active(&state.clock, now_ms)) }
-    }
-
     /// Converts a window on a node that has no state of the cluster.
     pub fn at(window: Window, now_ms: u64) -> Self {
         Self::new(window, now_ms, (window.start_ms..window.end_ms).contains(&now_ms))
     }
 
-    fn new(Window { start_ms, end_ms }: Window, now_ms: u64, is_active: bool) -> Self {
+    /// Converts a window. Only the cluster knows whether one that has begun `is_active`.
+    pub fn new(Window { start_ms, end_ms }: Window, now_ms: u64, is_active: bool) -> Self {
         let status = if is_active {
             WindowStatus::Active
         } else if now_ms < start_ms {
@@ -54,17 +49,6 @@ impl MaintenanceWindow {
             WindowStatus::Over
         };
         Self { start_ms, end_ms, status: status.into(), reason: None }
-    }
-
-    /// A member's active and planned windows, in ascending order of start.
-    pub fn all_open(member: &Member, now_ms: u64, state: &State) -> Vec<Self> {
-        let all = member.all_windows().into_iter().map(|window| Self::of(window, now_ms, state));
-        all.filter(|window| window.status != WindowStatus::Over).collect()
-    }
-
-    /// A member's active window that ends last, or else its next one.
-    pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
-        member.next_window(state, now_ms).map(|window| Self::of(window, now_ms, state))
     }
 }
 
@@ -93,26 +77,6 @@ pub struct MaintenanceView {
     pub quota_ms: u64,
     /// The part of the quota that is left for a window that starts now, ms.
     pub available_ms: u64,
-}
-
-impl MaintenanceView {
-    /// Describes a member's maintenance at a time.
-    pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
-        let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(state, now_ms));
-        let quota_ms = state.settings.active.maintenance_quota_ms();
-
-        let all = member.all_windows().into_iter();
-        let counted = all.filter(|(window, reason)| reason.is_some() || windows.contains(window));
-        let views = counted.map(|window| MaintenanceWindow::of(window, now_ms, state));
-
-        Self {
-            node: node.into(),
-            name: non_empty(&member.profile.name),
-            windows: views.filter(|view| !view.is_by_operator() || view.status != WindowStatus::Over).collect(),
-            quota_ms,
-            available_ms: maintenance::available_ms(windows, now_ms, quota_ms),
-        }
-    }
 }
 
 /// The active or next maintenance window of a member.

@@ -6,7 +6,7 @@ use kernel::model::members::{Outage, OutageKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Cause, Diagnosis};
+use super::Cause;
 use crate::paging::PageLinks;
 use crate::text::format_utc;
 use crate::typed::Typed;
@@ -51,11 +51,6 @@ impl OutageView {
             never_served: outage.has_never_served,
             count: outage.count,
         }
-    }
-
-    /// Like [`Self::of`], with the present cause from the member's diagnosis.
-    pub fn diagnosed(outage: &Outage, diagnosis: &Diagnosis, now_ms: u64) -> Self {
-        Self { present_cause: diagnosis.changed_cause(outage).cloned(), ..Self::of(outage, now_ms) }
     }
 
     /// What failed, as it follows the node's name. It names both causes if they differ.

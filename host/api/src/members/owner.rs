@@ -1,12 +1,12 @@
 //! Maintenance, retirements and objections as JSON.
 
-use kernel::model::members::{Objection, OwnerChange, Retirement};
+use kernel::model::members::Retirement;
 use kernel::rules::members::owner::objection::ObjectionStatus;
-use kernel::{NodeId, Standing, State};
+use kernel::{NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::json::{name_of, non_empty, nonzero_round};
+use crate::json::non_empty;
 use crate::kinds::OwnerEventKind;
 use crate::paging::PageLinks;
 use crate::typed::Typed;
@@ -68,32 +68,6 @@ pub struct ObjectionView {
     pub in_force: Option<bool>,
 }
 
-impl ObjectionView {
-    /// Converts an objection.
-    pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
-        let contested = objection.contested.as_ref();
-        let member = state.members.get(node);
-        let reason = contested.map(|contested| contested.reason.clone());
-
-        Self {
-            node: node.into(),
-            name: name_of(state, node),
-            time_ms: objection.time_ms,
-            round: nonzero_round(objection.round),
-            reason: objection.reason.clone(),
-            status: objection.status().into(),
-            answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
-            answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
-            number: Some(objection.number()),
-            contested_standing: contested.map(|contested| contested.standing.into()),
-            contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
-            contested_until_round: objection.ban_until.map(|until| until.0),
-            contested_reason: reason.filter(|reason| !reason.is_empty()),
-            in_force: member.map(|member| member.is_restricted_by(objection)),
-        }
-    }
-}
-
 /// An owner's request, an operator's answer to an objection, or an operator's change of maintenance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OwnerEvent {
@@ -127,64 +101,6 @@ pub struct OwnerEvent {
     /// For `payout_address`: the new address, `hidden` with `payouts.hide_addresses`, or null if it was cleared.
     /// Otherwise null.
     pub payout_address: Option<String>,
-}
-
-impl OwnerEvent {
-    /// Converts an event of the cluster.
-    pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
-        let mut owner = None;
-        let mut next_key = None;
-        let mut former_key = None;
-        let mut payout_address = None;
-
-        let (what, window, reason) = match change {
-            OwnerChange::MaintenanceDeclared(window) => (OwnerEventKind::Maintenance, Some(window), ""),
-            OwnerChange::MaintenanceEnded(window) => (OwnerEventKind::MaintenanceEnded, Some(window), ""),
-            OwnerChange::OperatorMaintenanceDeclared(it) => {
-                (OwnerEventKind::Maintenance, Some(&it.window), it.reason.as_str())
-            }
-            OwnerChange::OperatorMaintenanceEnded(it) => {
-                (OwnerEventKind::MaintenanceEnded, Some(&it.window), it.reason.as_str())
-            }
-            OwnerChange::Retired(retirement) => (OwnerEventKind::Retired, None, retirement.reason.as_str()),
-            OwnerChange::Objection(objection) => match &objection.answer {
-                None => (OwnerEventKind::Objection, None, objection.reason.as_str()),
-                Some(answer) if answer.accepted => (OwnerEventKind::Accepted, None, answer.reason.as_str()),
-                Some(answer) => (OwnerEventKind::Rejected, None, answer.reason.as_str()),
-            },
-            OwnerChange::OwnerSet(key) => {
-                owner = Some(key.into());
-                (OwnerEventKind::OwnerSet, None, "")
-            }
-            OwnerChange::PayoutAddressSet(address) => {
-                payout_address = address.as_ref().map(|address| address.shown(!state.hides_payout_addresses()));
-                (OwnerEventKind::PayoutAddress, None, "")
-            }
-            OwnerChange::KeyAnnounced(key) => {
-                next_key = Some(key.into());
-                (OwnerEventKind::KeyAnnounced, None, "")
-            }
-            OwnerChange::KeyReplaced { old } => {
-                former_key = Some(old.into());
-                (OwnerEventKind::KeyReplaced, None, "")
-            }
-        };
-
-        let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
-        Self {
-            time_ms,
-            node: node.into(),
-            name: name_of(state, node),
-            what: what.into(),
-            start_ms,
-            end_ms,
-            reason: non_empty(reason),
-            owner,
-            next_key,
-            former_key,
-            payout_address,
-        }
-    }
 }
 
 /// A page of objections.

@@ -3,10 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use kernel::State;
 use kernel::base::format::{pluralize, rounds};
-use kernel::model::members::reliability::forecast::{HORIZON_HOURS, MILLION};
-use kernel::model::members::{Member, Past};
+use kernel::model::members::reliability::forecast::MILLION;
 use kernel::model::rounds::ConditionCounts;
 use kernel::rules::members::reliability::NoForecast;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -18,7 +16,7 @@ use crate::typed::Typed;
 /// A share in per cent, from 0 to 100.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = f64)]
-pub struct Percent(u32);
+pub struct Percent(pub u32);
 
 /// Millionths in one per cent.
 const PER_CENT: u32 = MILLION / 100;
@@ -88,18 +86,6 @@ pub struct ForecastColumns {
     pub down_24h_percent: Option<Percent>,
 }
 
-impl ForecastColumns {
-    fn of(member: &Member, state: &State) -> Self {
-        let chances = state.forecast(member).ok();
-        Self {
-            failures_7d: state.past(member).map(Past::failures_in_week),
-            down_1h_percent: chances.map(|chances| Percent(chances.hour)),
-            down_6h_percent: chances.map(|chances| Percent(chances.six_hours)),
-            down_24h_percent: chances.map(|chances| Percent(chances.day)),
-        }
-    }
-}
-
 /// Uptimes and forecast in the list of nodes; null for other roles than followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityColumns {
@@ -114,27 +100,6 @@ pub struct ReliabilityColumns {
     #[serde(flatten)]
     pub forecast: ForecastColumns,
 }
-
-impl ReliabilityColumns {
-    /// Reads a member's figures. A retired member has none, because each round would lower its uptime.
-    pub fn of(member: &Member, state: &State) -> Self {
-        if member.retirement().is_some() {
-            return Self::default();
-        }
-
-        let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
-            state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
-        Self {
-            uptime_hour_percent,
-            uptime_day_percent,
-            uptime_month_percent,
-            forecast: ForecastColumns::of(member, state),
-        }
-    }
-}
-
-/// The names of the periods, in the order of the kernel's arrays.
-const PERIODS: [&str; 3] = ["hour", "day", "month"];
 
 /// A node's share of the time up in one period, for programs. Bans, suspect rounds and excused rounds do not count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -232,28 +197,6 @@ pub struct ReliabilityView {
 }
 
 impl ReliabilityView {
-    /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
-    pub fn of(member: &Member, with_bans: Option<UptimeShare>, state: &State) -> Self {
-        let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
-        let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
-        let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
-        let uptime = periods.zip(figures).map(|((period, start_ms), (uptime, median))| UptimeView {
-            period: period.into(),
-            length_ms: state.rounds.settled_ms.saturating_sub(start_ms),
-            rounds_up: state.rounds_of_weight(uptime.up),
-            rounds_down: state.rounds_of_weight(uptime.down),
-            percent: uptime.millionths().map(Percent),
-            median_percent: median.map(Percent),
-        });
-
-        Self {
-            uptime: uptime.collect(),
-            with_bans,
-            forecast: ForecastColumns::of(member, state),
-            no_forecast: state.forecast(member).err().map(Into::into),
-        }
-    }
-
     /// The figures in words, for the node's owner. They mention the forecast only if there is one.
     pub fn sentences(&self) -> Vec<String> {
         let mut sentences = Vec::from_iter(self.with_bans.map(|share| format!("Its uptime is {share}.")));
@@ -303,35 +246,6 @@ pub struct NetworkForecast {
     pub horizons: Vec<HorizonView>,
     /// The median uptime over an hour, a day and a month.
     pub uptime: Vec<MedianUptime>,
-}
-
-impl NetworkForecast {
-    /// Sums up the nodes of the queue.
-    pub fn of(state: &State) -> Self {
-        let mut forecasts = 0;
-        let mut sums = [(0_u64, 0); 3];
-        for chances in state.queued().filter_map(|(_, member)| state.forecast(member).ok()) {
-            forecasts += 1;
-            for ((sum, at_risk), chance) in sums.iter_mut().zip(chances.by_horizon()) {
-                *sum += u64::from(chance);
-                *at_risk += u32::from(chance >= MILLION / 2);
-            }
-        }
-
-        let horizons = HORIZON_HOURS.into_iter().zip(sums).map(|(hours, (sum, at_risk))| HorizonView {
-            hours,
-            expected_failures: sum as f64 / f64::from(MILLION),
-            at_risk,
-        });
-
-        let medians = PERIODS.into_iter().zip(state.median_uptimes());
-        let uptime =
-            medians.map(|(period, median)| MedianUptime { period: period.into(), median_percent: median.map(Percent) });
-
-        let hours_until_forecasts = state.hours_until_forecasts();
-        let horizons = if hours_until_forecasts == 0 { horizons.collect() } else { Vec::new() };
-        Self { hours_until_forecasts, forecasts, horizons, uptime: uptime.collect() }
-    }
 }
 
 /// A follower's uptime and forecast.

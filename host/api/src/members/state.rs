@@ -1,17 +1,13 @@
-//! A member's state for people, and the form in which JSON and followers get its [`Diagnosis`].
+//! A member's state for people, with its cause and its cure.
 //!
 //! Invariant: only this file derives a state. Commands, pages, badges and messages print it.
 
-use kernel::model::checks::CheckedRound;
-use kernel::model::members::{AdmissionError, HelloRejection, Member, QueueState};
-use kernel::model::rounds::Condition;
+use kernel::Standing;
+use kernel::model::members::{AdmissionError, HelloRejection};
 use kernel::rules::rounds::status::StateReport;
-use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Diagnosis, Evidence};
-use crate::checks::MemberChecks;
 use crate::json::non_empty;
 
 kernel::named_enum! {
@@ -50,51 +46,6 @@ kernel::named_enum! {
 }
 
 impl NodeState {
-    /// The state of a member. [`Diagnosis::of`] adds the cause and the beginning.
-    pub fn of(node: &NodeId, member: &Member, cluster: &State) -> Self {
-        if cluster.check_key(node) == Err(AdmissionError::Expelled) {
-            return Self::Expelled;
-        }
-        if member.retirement().is_some() {
-            return Self::Retired;
-        }
-        if member.is_dropped() {
-            return Self::Dropped;
-        }
-
-        // After the last round of a ban, the standing stays `banned` until the member connects again. A listed member is
-        // still checked during its ban, and its failure matters more.
-        let is_failing = member.hot.serves_ban && cluster.facts_of(member).condition != Condition::Up;
-        if member.is_banned(cluster.rounds.settled) && !is_failing {
-            return Self::Banned;
-        }
-        if matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated) {
-            return Self::Outdated;
-        }
-
-        let expects_traffic = || cluster.running_check().is_some() && member.profile.service.is_some();
-        match cluster.facts_of(member).condition {
-            Condition::Up if member.hot.standing == Standing::Suspended => Self::Suspended,
-            Condition::Up if expects_traffic() && !cluster.is_in_pool(member) => Self::NoTraffic,
-            Condition::Up => Self::Up,
-            Condition::Down => Self::Down,
-            Condition::Doubtful => Self::Doubtful,
-            Condition::Maintenance => Self::Maintenance,
-            Condition::Unobserved => Self::Unknown,
-            // A listed member cannot stay away: it returns to the queue with the next settlement.
-            Condition::Out if member.is_listed() && member.lasting_outage().is_some() => Self::Down,
-            Condition::Out if member.is_listed() => Self::Unknown,
-            Condition::Out => Self::Absent,
-        }
-    }
-
-    /// The state under which a member is counted. Each ban in force counts, also that of a listed member that still fails.
-    pub fn counted(node: &NodeId, member: &Member, cluster: &State) -> Self {
-        let state = Self::of(node, member, cluster);
-        let is_final = matches!(state, Self::Expelled | Self::Retired);
-        if member.is_banned(cluster.rounds.settled) && !is_final { Self::Banned } else { state }
-    }
-
     /// The state for which a super refuses a follower; `None` if the refusal has another reason.
     pub const fn of_refusal(refusal: &HelloRejection) -> Option<Self> {
         match refusal {
@@ -162,23 +113,6 @@ impl StateFilter {
             _ => NodeState::parse(&code.replace('_', " ")).map(Self::Is),
         }
     }
-
-    /// Whether the filter selects a member.
-    pub fn selects(self, node: &NodeId, member: &Member, cluster: &State) -> bool {
-        match self {
-            Self::NotUp => {
-                let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
-                has_failed && cluster.may_return(node, member)
-            }
-            Self::Idle => {
-                cluster.facts_of(member).condition == Condition::Up
-                    && NodeState::of(node, member, cluster) != NodeState::Up
-                    && cluster.may_return(node, member)
-            }
-            Self::Is(NodeState::Banned) => member.is_banned(cluster.rounds.settled),
-            Self::Is(wanted) => NodeState::of(node, member, cluster) == wanted,
-        }
-    }
 }
 
 /// A member's state, with its cause, its beginning and its cure.
@@ -197,36 +131,9 @@ pub struct StateView {
 }
 
 impl StateView {
-    /// Describes a member. `checks` are its latest ones, if this super has them.
-    pub fn of(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, cluster: &State) -> Self {
-        Diagnosis::of(node, member, Evidence::of_checks(checks), cluster).into()
-    }
-
-    /// The state that a super sends to a follower; `None` if the node is no member.
-    pub fn report(node: &NodeId, checked: Option<&CheckedRound>, cluster: &State) -> Option<StateReport> {
-        let member = cluster.members.get(node)?;
-        // This runs for every follower in every round, and only a cause needs the checks.
-        let is_up = NodeState::of(node, member, cluster) == NodeState::Up;
-        let checks = if is_up { None } else { MemberChecks::latest(node, checked, cluster) };
-        let diagnosis = Diagnosis::of(node, member, Evidence::of_checks(checks.as_ref()), cluster);
-
-        Some(StateReport {
-            word: diagnosis.state.name().into(),
-            cause: diagnosis.summary.unwrap_or_default(),
-            since_ms: diagnosis.since_ms,
-            cure: diagnosis.cure.unwrap_or_default(),
-        })
-    }
-
     /// The state `unknown`, with a cause that follows the node's name.
     pub fn unknown(cause: &str) -> Self {
         Self { state: Some(NodeState::Unknown), state_cause: Some(cause.into()), ..Self::default() }
-    }
-}
-
-impl From<Diagnosis> for StateView {
-    fn from(Diagnosis { state, summary, since_ms, cure, .. }: Diagnosis) -> Self {
-        Self { state: Some(state), state_cause: summary, state_since_ms: since_ms, state_cure: cure }
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::model::members::{AdmissionError, Member, QueueState};
-use kernel::model::rounds::{ConditionCounts, Presence};
-use kernel::{NodeId, RoundRecord, State};
+use kernel::model::rounds::ConditionCounts;
+use kernel::{NodeId, RoundRecord};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -122,20 +121,7 @@ pub struct HeldMember {
 }
 
 impl HeldMember {
-    /// Most members in a summary, and in a sentence.
-    const LISTED: usize = 100;
     const NAMED: usize = 5;
-
-    /// The held members that a summary lists.
-    pub fn first_of(state: &State) -> Vec<Self> {
-        let held = state.held_members().into_iter().take(Self::LISTED);
-        held.map(|(node, member)| Self {
-            node: node.into(),
-            name: crate::json::non_empty(&member.profile.name),
-            strikes: member.hot.strikes,
-        })
-        .collect()
-    }
 
     /// The names of the first few of `total` members, such as `a, b, c, d, e and 7 more`.
     pub fn names(held: &[Self], total: usize) -> String {
@@ -170,35 +156,4 @@ pub struct MemberCounts {
     pub outdated: u64,
     /// Out of the queue for another reason, usually a goodbye or the removal from a list.
     pub left: u64,
-}
-
-impl MemberCounts {
-    /// Counts a member, and returns its word in `shown_standings`.
-    pub fn add(&mut self, node: &NodeId, member: &Member, state: &State) -> &'static str {
-        self.total += 1;
-        if state.check_key(node) == Err(AdmissionError::Expelled) {
-            self.expelled += 1;
-            return "expelled";
-        }
-        if member.retirement().is_some() {
-            self.retired += 1;
-            return "retired";
-        }
-
-        let count = if member.is_banned(state.rounds.settled) {
-            &mut self.banned
-        } else {
-            match (member.hot.queue_state, member.hot.presence) {
-                (QueueState::Out, _) if state.enters_from_list(node, member) => &mut self.unknown,
-                (QueueState::Out, _) => &mut self.left,
-                (QueueState::OutOutdated, _) => &mut self.outdated,
-                (QueueState::Entering, _) | (_, Presence::Unknown) => &mut self.unknown,
-                (_, Presence::Up) => &mut self.up,
-                (_, Presence::Down) => &mut self.down,
-            }
-        };
-        *count += 1;
-
-        member.standing_in_force(state.rounds.settled).name()
-    }
 }

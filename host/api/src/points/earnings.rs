@@ -45,13 +45,6 @@ pub struct Amounts {
 }
 
 impl Amounts {
-    /// Converts the sums of the store.
-    pub fn of(sums: &store::Income) -> Self {
-        let store::Income { rewards, deductions, penalties, compensations, .. } = *sums;
-        let points = [deductions, penalties, compensations].into_iter().fold(rewards, i64::saturating_add);
-        Self { rewards, deductions, penalties, compensations, points }
-    }
-
     /// The sum of both, kind by kind.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {

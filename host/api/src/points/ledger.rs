@@ -1,15 +1,12 @@
 //! Balances of members and wallets, and movements of points, as JSON.
 
 use kernel::model::members::Member;
-use kernel::model::points::{Account, Wallet};
-use kernel::{Digest, LineKind, NodeId, State};
+use kernel::{Digest, LineKind, NodeId};
 use serde::{Deserialize, Serialize};
-use store::{AccountLine, signed_points};
 use utoipa::ToSchema;
 
 use super::EntriesTotal;
-use crate::json::{name_of, non_empty, nonzero_round};
-use crate::members::successor;
+use crate::json::non_empty;
 use crate::paging::{HistoryLinks, PageLinks};
 use crate::typed::Typed;
 
@@ -88,56 +85,6 @@ pub struct AccountView {
     pub successor: Option<Typed<NodeId>>,
 }
 
-impl AccountView {
-    /// The balances of a key; `None` if the cluster does not know the key.
-    pub fn of(key: &NodeId, state: &State) -> Option<Self> {
-        let member = state.members.get(key);
-        let wallet = state.ledger.wallets.get(key);
-        if member.is_none() && wallet.is_none() {
-            return None;
-        }
-
-        let next = |member: &Member| member.profile.claim.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
-        let next_transfer =
-            |wallet: &Wallet| wallet.transfer.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
-
-        Some(Self {
-            key: key.to_string(),
-            name: name_of(state, key),
-            earned: member.map(|member| member.hot.earned.0),
-            wallet: Some(wallet.map_or(0, |wallet| wallet.balance.0)),
-            balance: None,
-            claimed: member.map(|member| member.hot.claimed.0),
-            claimed_to_wallets: member.map(|member| member.claimed().0),
-            paid_out: member.map(|member| member.paid_out().0),
-            penalties: member.map(|member| member.hot.penalties.0),
-            next_sequence: member.map(next),
-            next_transfer_sequence: wallet.map(next_transfer),
-            owner: member.and_then(Member::owner_key).map(Into::into),
-            successor: successor(key, state).map(Into::into),
-        })
-    }
-
-    /// The treasury's balance.
-    pub fn treasury(state: &State) -> Self {
-        Self {
-            key: "treasury".into(),
-            name: None,
-            earned: None,
-            wallet: None,
-            balance: Some(state.ledger.treasury.0),
-            claimed: None,
-            claimed_to_wallets: None,
-            paid_out: None,
-            penalties: None,
-            next_sequence: None,
-            next_transfer_sequence: None,
-            owner: None,
-            successor: None,
-        }
-    }
-}
-
 /// A movement of points between two accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EntryView {
@@ -170,41 +117,6 @@ pub struct EntryView {
     pub policy: Option<Typed<Digest>>,
     /// Why the points were moved; null if no reason was given.
     pub reason: Option<String>,
-}
-
-impl EntryView {
-    /// Converts a movement of a key, or of the treasury for `None`. The text of a reward's reason is in the policy's
-    /// description.
-    pub fn of(item: &AccountLine, key: Option<NodeId>, state: &State) -> Self {
-        let is_own = |account| match key {
-            Some(key) => account == Account::Earned(key) || account == Account::Wallet(key),
-            None => account == Account::Treasury,
-        };
-
-        let line = &item.line;
-        let code = item.code;
-        let sum = item.first_round.map(|first| format!("sum of rounds {first} to {}", line.round));
-        let row = line.policy.and_then(|digest| state.policies.get(&digest));
-        let policy_reason = match row {
-            Some(row) if code != 0 => row.description.reasons.get(usize::from(code) - 1).cloned(),
-            _ => None,
-        };
-
-        Self {
-            index: line.index.0,
-            part: line.part,
-            round: nonzero_round(line.round),
-            first_round: item.first_round.map(|round| round.0),
-            time_ms: line.now_ms,
-            kind: line.kind.into(),
-            from: line.from.to_string(),
-            to: line.to.to_string(),
-            points: line.points.0,
-            amount: signed_points(line, is_own),
-            policy: line.policy.map(Into::into),
-            reason: non_empty(&line.reason).or(sum).or(policy_reason),
-        }
-    }
 }
 
 /// A page of movements.

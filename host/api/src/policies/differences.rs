@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use kernel::base::format::abridged_list;
 use kernel::base::plain;
-use kernel::model::policies::{Description, PolicyRow, Slot};
-use kernel::{Digest, Settings, State};
+use kernel::model::policies::{Description, PolicyRow};
+use kernel::{Digest, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
 use super::builtin_docs::{self, Docs};
-use crate::settings::values as settings;
+use crate::settings;
 use crate::units::Unit;
 
 /// Maximum bytes of a value in a text. `old` and `new` are complete.
@@ -101,11 +101,6 @@ impl Difference {
     pub fn of_settings(before: &Settings, after: &Settings) -> Vec<Self> {
         let pairs = before.entries().into_iter().zip(after.entries()).filter(|(old, new)| old != new);
         pairs.map(|((key, old), (_, new))| Self::of_setting(key, (&old, before), (&new, after))).collect()
-    }
-
-    /// What changes if a policy replaces the active one of a slot.
-    pub fn to_active(slot: Slot, policy: PolicyParts<'_>, state: &State) -> Vec<Self> {
-        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), &state.settings.active)
     }
 
     /// What changes if `new` replaces `old`. `None` is a slot without a policy.

@@ -4,21 +4,19 @@ mod failure;
 
 use config::builtin;
 use kernel::model::checks::Transport;
-use kernel::model::policies::{Fault, FaultKind, PolicyRow, ScheduledActivation, Slot};
-use kernel::rules::policies::memory::handover::Handover;
-use kernel::rules::policies::{IncomingMemory, Switch};
-use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
+use kernel::model::policies::{FaultKind, Slot};
+use kernel::rules::policies::IncomingMemory;
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{Difference, HandoverView, MemoriesView, PolicyAbout};
 use crate::approvals::ApprovalsView;
-use crate::json::non_empty;
 use crate::kinds::{PolicyState, Readiness};
 use crate::typed::Typed;
 
-pub use self::failure::{FailureView, FaultyRounds, PreviousPolicy};
+pub use failure::{FailureView, FaultyRounds, PreviousPolicy, policy_label};
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -64,68 +62,6 @@ impl Slots {
             Slot::Ban => &self.ban,
             Slot::Signing => &self.signing,
             Slot::Check => &self.check,
-        }
-    }
-}
-
-impl PoliciesView {
-    /// The rounds that [`PoliciesView::of`] needs from history: those with faults.
-    pub fn rounds(state: &State) -> Vec<RoundId> {
-        let mut rounds = Vec::new();
-        for slot in Slot::ALL {
-            let row = &state.slot(slot).row;
-            rounds.extend(row.faults.iter().copied());
-            rounds.extend(row.failures().iter().map(|failure| failure.round));
-        }
-        rounds
-    }
-
-    /// Shows that a super is compiling these policies again, as after a start without its cache. The state only says that
-    /// they have run there once.
-    pub fn show_compiling(&mut self, node: NodeId, policies: &[Digest]) {
-        let Slots { reward, ban, signing, check } = &mut self.slots;
-
-        for SlotView { active, previous, staged, shadow, .. } in [reward, ban, signing, check] {
-            let all = active.iter_mut().chain(previous).chain(staged).chain(shadow);
-            let replicas = all
-                .filter(|policy| policies.iter().any(|digest| policy.digest == *digest))
-                .flat_map(|policy| &mut policy.replicas);
-            for replica in replicas.filter(|replica| replica.node == node) {
-                replica.state = readiness(false, replica.why.is_some()).into();
-            }
-        }
-    }
-
-    /// Reads the policies from the state. `rounds`: the stored rounds with faults.
-    pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
-        let slots = Slots {
-            reward: SlotView::of(Slot::Reward, state, rounds),
-            ban: SlotView::of(Slot::Ban, state, rounds),
-            signing: SlotView::of(Slot::Signing, state, rounds),
-            check: SlotView::of(Slot::Check, state, rounds),
-        };
-
-        let uploads = state.policies.uploads.iter().map(|(component, (size, received))| UploadView {
-            component: component.into(),
-            bytes: u64::from(*size),
-            received_bytes: received.len() as u64,
-        });
-        Self { slots, uploads: uploads.collect() }
-    }
-}
-
-fn stored_fault(slot: Slot, round: RoundId, rounds: &[RoundRecord]) -> Option<&Fault> {
-    let record = rounds.iter().find(|record| record.round == round)?;
-    record.slots.iter().find(|part| part.slot == slot)?.fault.as_ref()
-}
-
-impl SlotFault {
-    fn of(slot: Slot, round: RoundId, rounds: &[RoundRecord]) -> Self {
-        let fault = stored_fault(slot, round, rounds);
-        Self {
-            round: round.0,
-            kind: fault.map(|fault| fault.kind.into()),
-            message: fault.map(|fault| fault.message.clone()),
         }
     }
 }
@@ -232,50 +168,6 @@ impl ReplicaView {
     }
 }
 
-/// The policy's readiness on every super.
-pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
-    let mut views = Vec::new();
-    for seat in &state.group.seats {
-        let is_ready = row.ready_seats.contains(&seat.seat);
-        let failure = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat);
-        views.push(ReplicaView {
-            node: seat.holder.node.into(),
-            name: non_empty(&seat.holder.name),
-            state: readiness(is_ready, failure.is_some()).into(),
-            why: failure.map(|(_, why)| why.clone()),
-        });
-    }
-    views
-}
-
-/// The policy's readiness on every validator; empty except in the signing slot.
-pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
-    if row.slot != Slot::Signing {
-        return Vec::new();
-    }
-
-    let mut views = Vec::new();
-    for validator in &state.records.validators.set {
-        let is_ready = row.ready_validators.contains(&validator.node);
-        let failure = row.unready_validators.iter().find(|(unready, _)| *unready == validator.node);
-        views.push(ReplicaView {
-            node: validator.node.into(),
-            name: non_empty(&validator.name),
-            state: readiness(is_ready, failure.is_some()).into(),
-            why: failure.map(|(_, why)| why.clone()),
-        });
-    }
-    views
-}
-
-const fn readiness(is_ready: bool, has_failed: bool) -> Readiness {
-    match (is_ready, has_failed) {
-        (true, _) => Readiness::Ready,
-        (false, true) => Readiness::Failed,
-        (false, false) => Readiness::Waiting,
-    }
-}
-
 /// A failure of a slot's policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotFault {
@@ -308,20 +200,6 @@ pub struct ScheduledView {
     pub cancellable: bool,
 }
 
-impl ScheduledView {
-    fn of(slot: Slot, scheduled: ScheduledActivation, state: &State) -> Self {
-        Self {
-            digest: scheduled.policy.map(Into::into),
-            policy: PolicyView::find(scheduled.policy, PolicyState::Scheduled, state),
-            round: scheduled.round.0,
-            from_ms: state.round_start_ms(scheduled.round),
-            returned: scheduled.is_rollback,
-            emergency: scheduled.emergency,
-            cancellable: state.cancellable(slot).is_some(),
-        }
-    }
-}
-
 impl SlotView {
     /// The policy to which a rollback would return, once no activation is scheduled.
     pub fn rollback_target(&self) -> Option<&PolicyView> {
@@ -331,29 +209,6 @@ impl SlotView {
     fn is_empty(&self) -> bool {
         *self == Self::default()
     }
-
-    fn of(slot: Slot, state: &State, rounds: &[RoundRecord]) -> Self {
-        let row = &state.slot(slot).row;
-        let scheduled = row.scheduled.and_then(|scheduled| scheduled.policy);
-        let shadow = row.shadow.map(|shadow| shadow.policy);
-        let used = [row.active, row.previous, scheduled, shadow];
-        let staged =
-            state.policies.iter().filter(|(digest, policy)| policy.slot == slot && !used.contains(&Some(**digest)));
-
-        Self {
-            active: PolicyView::find(row.active, PolicyState::Active, state),
-            previous: PolicyView::find(row.previous, PolicyState::Previous, state),
-            rolled_back: row.completed_rollback().is_some(),
-            staged: staged.map(|(digest, policy)| PolicyView::of(digest, policy, PolicyState::Staged, state)).collect(),
-            shadow: PolicyView::find(shadow, PolicyState::Shadow, state),
-            scheduled: row.scheduled.map(|scheduled| ScheduledView::of(slot, scheduled, state)),
-            faults: row.faults.iter().map(|round| SlotFault::of(slot, *round, rounds)).collect(),
-            failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, state, rounds)).collect(),
-            faults_total: row.faults_total,
-            held: row.has_held_moves,
-            memory: Slot::OF_ROUNDS.contains(&slot).then(|| state.memories(slot).into()),
-        }
-    }
 }
 
 impl PolicyView {
@@ -362,43 +217,5 @@ impl PolicyView {
     pub fn is_builtin(&self, name: &str) -> bool {
         self.component.known().is_some_and(|component| builtin::is_any_version(name, &component))
             || self.builtin && self.name.as_deref() == Some(name)
-    }
-
-    /// `None` without a digest, or if the state lacks the policy.
-    fn find(digest: Option<Digest>, place: PolicyState, state: &State) -> Option<Self> {
-        let digest = digest?;
-        let row = state.policies.get(&digest)?;
-        Some(Self::of(&digest, row, place, state))
-    }
-
-    fn of(digest: &Digest, row: &PolicyRow, place: PolicyState, state: &State) -> Self {
-        let slot = &state.slot(row.slot).row;
-        let handover_by = |switch| state.handover_to(row.slot, *digest, row.schema(), switch);
-        let scheduled = slot.scheduled.filter(|_| place == PolicyState::Scheduled);
-        let switch = scheduled.map_or(Switch::Activation, |scheduled| slot.switch_of(scheduled));
-        let handover = (place != PolicyState::Active).then(|| handover_by(switch));
-        let is_rollback_target = place == PolicyState::Previous && slot.rollback_target() == Some(*digest);
-
-        Self {
-            digest: digest.into(),
-            component: row.component.into(),
-            config_digest: row.config_digest.into(),
-            config: serde_json::from_str(&row.config).unwrap_or_else(|_| Value::String(row.config.clone())),
-            name: non_empty(&row.description.name),
-            version: non_empty(&row.description.version),
-            memory_bytes: row.description.memory_bytes,
-            memory_schema: non_empty(&row.description.memory_schema),
-            incoming_memory: handover.as_ref().and_then(Handover::incoming_memory).map(Into::into),
-            handover: handover.map(HandoverView::from),
-            rollback_handover: is_rollback_target.then(|| handover_by(Switch::Rollback).into()),
-            transport: row.description.transport.map(Into::into),
-            state: place.into(),
-            builtin: builtin::is_builtin(&row.description.name, &row.component),
-            replicas: replicas(row, state),
-            validators: validators(row, state),
-            approvals: ApprovalsView::of(digest, state),
-            about: PolicyAbout::of(row.into(), &state.settings.active),
-            diff: Difference::to_active(row.slot, row.into(), state),
-        }
     }
 }

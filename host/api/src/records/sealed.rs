@@ -263,12 +263,6 @@ pub struct RecordFeeView {
 }
 
 impl RecordFeeView {
-    /// The active fee.
-    pub fn of(state: &kernel::State) -> Self {
-        let RecordFee { each, per_kib } = RecordFee::of(&state.policies.tariff);
-        Self { each, per_kib }
-    }
-
     /// The fee in words, such as `5 points plus 2 per KiB`; `None` if records are free.
     pub fn text(self) -> Option<String> {
         (self != Self::default()).then(|| RecordFee { each: self.each, per_kib: self.per_kib }.to_string())

@@ -1,16 +1,12 @@
 //! The report of a restore from a backup as JSON.
 
-use std::collections::BTreeMap;
-
-use kernel::model::restore::report::EXAMPLES;
-use kernel::model::restore::{Difference, Finding, MissingRounds, RestoreReport, Subject};
-use kernel::{NodeId, State, Super};
+use kernel::NodeId;
+use kernel::model::restore::Subject;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::action::{ActionKind, Hint};
 use crate::hint;
-use crate::json::non_empty;
 use crate::typed::Typed;
 
 /// The only cure for lost history. Each message about that names it.
@@ -25,9 +21,6 @@ pub fn lost_history_hint() -> Hint {
         ActionKind::ConfirmRestore,
     ]
 }
-
-/// What the loss of a reward policy's memory means.
-const LOST_MEMORY_DETAIL: &str = "it may not fit the points, so credit may be paid again, or be missing";
 
 /// The report of the last restore from a backup. Both reports are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -63,22 +56,6 @@ pub struct MissingRoundsView {
 }
 
 impl MissingRoundsView {
-    /// The reports that no admin has confirmed.
-    pub fn all(state: &State) -> Vec<Self> {
-        state.missing_rounds().map(|missing| Self::of(missing, state)).collect()
-    }
-
-    fn of(missing: &MissingRounds, state: &State) -> Self {
-        Self {
-            node: missing.validator.into(),
-            name: state.records.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
-            checked_round: missing.checked.0,
-            settled_round: missing.settled.0,
-            time_ms: missing.time_ms,
-            sealed_batch: missing.sealed_batch,
-        }
-    }
-
     /// The report as a part of a sentence.
     pub fn text(&self) -> String {
         let Self { checked_round, settled_round, .. } = self;
@@ -142,97 +119,6 @@ pub struct ChangeAfterBackup {
     pub detail: Option<String>,
     /// The points that it is about; null if there are none.
     pub points: Option<i64>,
-}
-
-impl RestoreStatus {
-    /// Reads the report from the state.
-    pub fn of(state: &State) -> Self {
-        Self {
-            unconfirmed: state.unconfirmed_restore().map(|report| RestoreView::of(report, state)),
-            confirmed: state.confirmed_restore().map(|report| RestoreView::of(report, state)),
-            awaited_supers: state.awaited_supers().iter().map(Super::display_name).collect(),
-            missing_rounds: MissingRoundsView::all(state),
-        }
-    }
-}
-
-impl RestoreView {
-    fn of(report: &RestoreReport, state: &State) -> Self {
-        Self {
-            backup_ms: report.backup_ms,
-            restored_ms: report.restored_ms,
-            recovered_until_ms: report.recovered_until_ms,
-            applied: list(state, report, true),
-            lost: list(state, report, false),
-        }
-    }
-}
-
-impl ChangesAfterBackup {
-    fn new(subject: Subject, count: u32, changes: Vec<ChangeAfterBackup>) -> Self {
-        let examples = changes.iter().take(EXAMPLES).map(|change| change.subject.clone()).collect();
-        Self { kind: subject.into(), count, examples, changes }
-    }
-}
-
-impl ChangeAfterBackup {
-    fn of(difference: &Difference, state: &State) -> Self {
-        let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
-        let detail = if is_lost_memory(difference) { LOST_MEMORY_DETAIL } else { difference.detail.as_str() };
-
-        Self {
-            subject: difference.name.clone(),
-            name: member.and_then(|member| non_empty(&member.profile.name)),
-            detail: non_empty(detail),
-            points: difference.points.map(|points| points.0),
-        }
-    }
-
-    /// A change of which only the key or name is known.
-    fn of_example(name: &str) -> Self {
-        Self { subject: name.to_owned(), ..Self::default() }
-    }
-}
-
-/// The changes of one kind. `count` is larger than their number if only examples are known.
-#[derive(Default)]
-struct CountedChanges {
-    count: u32,
-    changes: Vec<ChangeAfterBackup>,
-}
-
-/// The changes that were applied again, or those that were lost, by kind.
-fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesAfterBackup> {
-    let lost_memories: Vec<&Difference> = state.restore_differences().filter(|it| is_lost_memory(it)).collect();
-
-    let mut kinds = BTreeMap::<Subject, CountedChanges>::new();
-    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
-        // A recovered memory that may not fit the points is a loss, and must not also read as a success.
-        if is_also_lost(difference, &lost_memories) {
-            continue;
-        }
-
-        let kind = kinds.entry(difference.subject).or_default();
-        kind.count += 1;
-        kind.changes.push(ChangeAfterBackup::of(difference, state));
-    }
-
-    for Finding { subject, count, examples, .. } in report.findings.iter().filter(|it| it.is_applied == is_applied) {
-        let changes = examples.iter().map(|name| ChangeAfterBackup::of_example(name)).collect();
-        kinds.insert(*subject, CountedChanges { count: *count, changes });
-    }
-
-    kinds.into_iter().map(|(subject, kind)| ChangesAfterBackup::new(subject, kind.count, kind.changes)).collect()
-}
-
-fn is_lost_memory(difference: &Difference) -> bool {
-    difference.subject == Subject::RewardMemory && !difference.is_applied
-}
-
-/// Whether a change that was applied is also among the `lost` ones.
-fn is_also_lost(difference: &Difference, lost: &[&Difference]) -> bool {
-    difference.is_applied
-        && lost.iter().any(|other| other.subject == difference.subject && other.name == difference.name)
 }
 
 /// The report that a backup is verified and stored.

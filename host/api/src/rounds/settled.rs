@@ -4,12 +4,11 @@ use std::borrow::Cow;
 
 use kernel::model::policies::{FaultKind, Slot};
 use kernel::model::rounds::Presence;
-use kernel::{Digest, NodeId, RoundRecord, SlotRecord, State};
+use kernel::{Digest, NodeId, RoundRecord, SlotRecord};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::checks::{MemberChecks, RoundChecks};
-use crate::json::name_of;
 use crate::members::NodeCounts;
 use crate::paging::{HistoryLinks, PageLinks};
 use crate::standing::cause_names;
@@ -228,24 +227,6 @@ pub struct RoundMember {
     pub reason_code: Option<u16>,
     /// The checks of its service; null if checks were off, or if they are no longer stored.
     pub checks: Option<MemberChecks>,
-}
-
-impl RoundMember {
-    /// The member at a position of the round's columns; `None` if there is none.
-    pub fn at(record: &RoundRecord, at: usize, checks: Option<MemberChecks>, state: &State) -> Option<Self> {
-        let number = record.members.get(at)?;
-        let node = state.members.numbers.get(number);
-
-        Some(Self {
-            number: number.0,
-            node: node.map(Into::into),
-            name: node.and_then(|node| name_of(state, node)),
-            presence: record.presence.get(at).and_then(|code| Typed::observed(Presence::from_code(*code))),
-            points: record.points.get(at).copied(),
-            reason_code: record.reasons.get(at).copied(),
-            checks,
-        })
-    }
 }
 
 /// A page of rounds.

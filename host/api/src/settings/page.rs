@@ -1,11 +1,8 @@
 //! The texts of the network's first page as JSON.
 
-use kernel::State;
 use kernel::model::settings::page::PageChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use crate::json::non_empty;
 
 /// What the first page tells visitors. All texts are plain text, and null if they are not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -46,20 +43,6 @@ pub struct PageBody {
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,
-}
-
-impl PageView {
-    /// Reads the page from the state.
-    pub fn of(state: &State) -> Self {
-        state.settings.page.as_ref().map_or_else(Self::default, |page| Self {
-            title: non_empty(&page.title),
-            text: non_empty(&page.text),
-            notice: non_empty(&page.notice),
-            notice_ms: (!page.notice.is_empty()).then_some(page.notice_ms),
-            group_by: non_empty(&page.group_by),
-            link: page.link.clone(),
-        })
-    }
 }
 
 impl PageBody {

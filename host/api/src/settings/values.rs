@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::base::limits::NOTICE_ROUNDS;
-use kernel::{SettingKey, Settings, State};
+use kernel::{SettingKey, Settings};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -46,42 +45,6 @@ pub struct ValueInUse {
     pub text: String,
 }
 
-impl ValueInUse {
-    /// All such values among `settings`, with the validators of `state`.
-    pub fn all_of(settings: &Settings, state: &State) -> Vec<Self> {
-        let mut all = Vec::new();
-
-        // 0 asks for the least quorum, and without validators there is none.
-        let validators = state.records.validators.set.len();
-        if settings.quorum > 0 && validators > 0 {
-            let used = state.quorum_with(settings.quorum) as u64;
-            let why = format!("a quorum is more than two thirds of the validators, and at most all {validators}");
-            all.push(Self::new("records.quorum", settings.quorum, used, &why));
-        }
-
-        let used = settings.policy_limits().deadline_ms;
-        all.push(Self::new(
-            "policy_limits.deadline_ms",
-            settings.deadline_ms,
-            used,
-            "a policy gets at most half a round",
-        ));
-
-        if settings.notice_rounds > 0 {
-            let used = settings.notice_rounds.max(NOTICE_ROUNDS);
-            all.push(Self::new("guardrails.notice_rounds", settings.notice_rounds, used, "no change applies sooner"));
-        }
-
-        all.retain(|value| value.used != value.set);
-        all
-    }
-
-    fn new(key: &str, set: u64, used: u64, why: &str) -> Self {
-        let text = format!("{key} is set to {set}, but the cluster uses {used}: {why}");
-        Self { key: key.into(), set, used, text }
-    }
-}
-
 /// A scheduled range of accepted protocol versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionsNext {
@@ -113,36 +76,10 @@ impl SettingsView {
         let value = self.next.as_ref().and_then(|next| next.settings.get(key)).or_else(|| self.settings.get(key))?;
         Some(value.as_str().map_or_else(|| value.to_string(), Into::into))
     }
-
-    /// Reads the settings from the state.
-    pub fn of(state: &State) -> Self {
-        let active = &state.settings.active;
-        let settings = values(active);
-        let next = state.settings.next.as_ref().map(|(round, next)| {
-            let mut changed = values(next);
-            changed.retain(|key, value| settings.get(key) != Some(value));
-            SettingsNext { round: round.0, settings: changed, diff: Difference::of_settings(active, next) }
-        });
-
-        let versions = state.settings.versions_next.as_ref();
-        let next_versions =
-            versions.map(|(round, range)| VersionsNext { round: round.0, accept_versions: range.to_string() });
-
-        let in_words =
-            |key: &SettingKey| Some((key.name.into(), readable(key.name, active.number(key.name)?, active)?));
-        let readable = Settings::KEYS.iter().filter_map(in_words).collect();
-
-        let in_use = ValueInUse::all_of(active, state);
-        Self { version: state.settings.version, settings, readable, in_use, next, next_versions }
-    }
-}
-
-fn values(settings: &Settings) -> BTreeMap<Cow<'static, str>, Value> {
-    settings.entries().into_iter().map(|(key, text)| (key.into(), value(key, &text))).collect()
 }
 
 /// The JSON value of a setting's text.
-pub(crate) fn value(key: &str, text: &str) -> Value {
+pub fn value(key: &str, text: &str) -> Value {
     match text {
         // A reading may have the name `true`.
         _ if key == Settings::READING_NAMES => text.into(),
@@ -150,22 +87,6 @@ pub(crate) fn value(key: &str, text: &str) -> Value {
         "false" => Value::Bool(false),
         digits => digits.parse::<u64>().map_or_else(|_| text.into(), Value::from),
     }
-}
-
-/// A setting's number in words, beside the other settings; `None` if it has no unit.
-pub(crate) fn readable(key: &str, number: u64, others: &Settings) -> Option<String> {
-    let unit = Unit::of_key(key)?;
-    let effective = match (key, number) {
-        ("round.ping_timeout_ms", 0) => Settings { ping_timeout_ms: 0, ..others.clone() }.timeout_ms(),
-        ("checks.timeout_ms", 0) => Settings { checks_timeout_ms: 0, ..others.clone() }.check_timeout_ms(),
-        ("guardrails.ban_rounds_max", 0) => Settings { ban_rounds_max: 0, ..others.clone() }.longest_ban_rounds(),
-        ("statements.rounds" | "guardrails.notice_rounds" | "guardrails.maintenance_minutes", 0) => {
-            return Some("none".into());
-        }
-        _ => number,
-    };
-
-    Some(unit.readable(effective, others.interval_ms))
 }
 
 /// The settings that are numbers, booleans or words: all except `cluster.accept_versions` and `readings.names`.
@@ -253,4 +174,20 @@ pub struct SettingsPreview {
     /// Confirms that enforcing checks would make no member down; absent for any other change or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+}
+
+/// A setting's number in words, beside the other settings; `None` if it has no unit.
+pub fn readable(key: &str, number: u64, others: &Settings) -> Option<String> {
+    let unit = Unit::of_key(key)?;
+    let effective = match (key, number) {
+        ("round.ping_timeout_ms", 0) => Settings { ping_timeout_ms: 0, ..others.clone() }.timeout_ms(),
+        ("checks.timeout_ms", 0) => Settings { checks_timeout_ms: 0, ..others.clone() }.check_timeout_ms(),
+        ("guardrails.ban_rounds_max", 0) => Settings { ban_rounds_max: 0, ..others.clone() }.longest_ban_rounds(),
+        ("statements.rounds" | "guardrails.notice_rounds" | "guardrails.maintenance_minutes", 0) => {
+            return Some("none".into());
+        }
+        _ => number,
+    };
+
+    Some(unit.readable(effective, others.interval_ms))
 }

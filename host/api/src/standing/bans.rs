@@ -3,12 +3,10 @@
 use std::borrow::Cow;
 
 use kernel::model::rounds::cause;
-use kernel::{Digest, Move, MoveCause, NodeId, RoundId, Standing, State};
+use kernel::{Digest, NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::json::{name_of, non_empty, nonzero_round, operator_name};
-use crate::kinds::AutomaticMove;
 use crate::members::Cause;
 use crate::paging::HistoryLinks;
 use crate::typed::Typed;
@@ -52,44 +50,11 @@ pub struct MoveView {
 }
 
 impl MoveView {
-    /// Converts a change from history or from an event.
-    pub fn of(moved: &Move, state: &State) -> Self {
-        let (by, policy) = match moved.by {
-            MoveCause::Policy(digest) => (AutomaticMove::Policy.name(), Some(digest.into())),
-            MoveCause::Host => (AutomaticMove::Host.name(), None),
-            MoveCause::Operator(by) => (operator_name(by), None),
-        };
-
-        Self {
-            index: moved.index.0,
-            node: moved.node.into(),
-            name: name_of(state, &moved.node),
-            round: nonzero_round(moved.round),
-            time_ms: moved.now_ms,
-            from: moved.from.into(),
-            to: moved.to.into(),
-            strikes: moved.strikes,
-            until_round: moved.until.map(|until| until.0),
-            until_ms: moved.until.map(|until| until_ms(moved, until, state)),
-            reason: non_empty(&moved.reason),
-            by: by.into(),
-            policy,
-            cause: None,
-        }
-    }
-
     /// Adds the cause of a policy's decision.
     #[must_use]
     pub fn caused_by(self, cause: Option<Cause>) -> Self {
         Self { cause, ..self }
     }
-}
-
-/// Estimates the end of the round `until`. The estimate starts from the time of the change, so that later reads return
-/// the same value. Earlier releases did not store the length of the rounds.
-fn until_ms(moved: &Move, until: RoundId, state: &State) -> u64 {
-    let interval_ms = moved.interval_ms.unwrap_or(state.settings.active.interval_ms);
-    moved.now_ms.saturating_add(until.since(moved.round).saturating_mul(interval_ms))
 }
 
 /// A ban.
@@ -103,32 +68,6 @@ pub struct BanView {
     pub active: bool,
     /// Whether the last round of the ban is over, so that the member may connect again; null if `active` is false.
     pub over: Option<bool>,
-}
-
-impl BanView {
-    /// Converts a ban from history. Whether it still applies is read from the state.
-    pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
-        let member = state.members.get(&state.latest_key(&moved.node));
-        let member = member.filter(|member| member.has_ban_of(moved));
-        let ban = member.and_then(|member| member.imposed_ban(state.rounds.settled));
-
-        // The cause of the ban stays, but its cure is done.
-        let returned = member.and_then(|member| Cause::of_return(member, state));
-        let cause = match (cause, returned) {
-            (Some(cause), Some(now)) => {
-                Some(Cause { cure: format!("The node {}. Keep it running.", now.text), ..cause })
-            }
-            (cause, _) => cause,
-        };
-
-        let mut began = MoveView::of(moved, state).caused_by(cause);
-        // New settings have moved its last round.
-        if let Some(ban) = ban.filter(|ban| Some(ban.until) != moved.until) {
-            began.until_round = Some(ban.until.0);
-            began.until_ms = if ban.is_over { began.until_ms } else { Some(state.round_end_ms(ban.until)) };
-        }
-        Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
-    }
 }
 
 /// Names of the bits of [`cause`] that are set.

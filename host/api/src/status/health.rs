@@ -1,9 +1,7 @@
 //! The health of the network in one sentence.
 
 use kernel::base::format::pluralize;
-use kernel::model::members::Member;
-use kernel::model::rounds::{Condition, ConditionCounts};
-use kernel::{NodeId, State};
+use kernel::model::rounds::ConditionCounts;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -73,23 +71,6 @@ pub struct MembersByActivity {
     pub inactive: ConditionCounts,
     /// Those of `active` that work in a window of maintenance.
     pub up_in_window: u64,
-}
-
-impl MembersByActivity {
-    /// Counts a member.
-    pub fn add(&mut self, node: &NodeId, member: &Member, state: &State) {
-        if !state.may_return(node, member) {
-            return;
-        }
-
-        let condition = state.facts_of(member).condition;
-        if state.is_active(node, member, condition, state.rounds.settled_ms) {
-            self.active.add(condition, 1);
-            self.up_in_window += u64::from(condition == Condition::Up && state.expects_maintenance(member, 1));
-        } else {
-            self.inactive.add(condition, 1);
-        }
-    }
 }
 
 /// The pool of an active check.

@@ -3,10 +3,9 @@
 use std::borrow::Cow;
 
 use config::Role;
-use kernel::model::access::Forgery;
 use kernel::model::policies::Slot;
 use kernel::model::rounds::Presence;
-use kernel::{Digest, NodeId, Standing, State};
+use kernel::{Digest, NodeId, Standing};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -15,7 +14,6 @@ use utoipa::ToSchema;
 use crate::action::Hint;
 use crate::checks::{ChecksStatus, HealthView, MemberChecks, ServiceView};
 use crate::directory::ValidatorEntry;
-use crate::json::name_of;
 use crate::members::{IncidentView, MaintenanceWindow, OutageView, StateView};
 use crate::policies::RulesView;
 use crate::problem::ProblemView;
@@ -292,13 +290,6 @@ pub struct BackupStatus {
     pub age_ms: Option<u64>,
 }
 
-impl BackupStatus {
-    /// Reads the age from the state. `now_ms` is the cluster's time, ms since 1970.
-    pub fn of(state: &State, now_ms: u64) -> Self {
-        Self { age_ms: state.backup_age_ms(now_ms) }
-    }
-}
-
 /// The requests that a super proposed without a valid signature of their author. They had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ForgeryView {
@@ -316,20 +307,6 @@ pub struct ForgeryView {
     pub time_ms: u64,
     /// The kind of the latest one, such as `transfer`.
     pub kind: String,
-}
-
-impl ForgeryView {
-    /// Converts the forgeries of one super.
-    pub fn of(forgery: &Forgery, state: &State) -> Self {
-        Self {
-            node: forgery.via.into(),
-            name: name_of(state, &forgery.via),
-            leader: forgery.leader.into(),
-            count: forgery.count,
-            time_ms: forgery.time_ms,
-            kind: forgery.kind.clone(),
-        }
-    }
 }
 
 /// The records on a follower or validator.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::members::StateView;
 use api::text::sort_text;
 use kernel::model::checks::{CheckMode, CheckOutcome, CheckedRound};
 use kernel::{NodeId, RoundId, State};
@@ -121,7 +120,7 @@ impl PoolWatch {
                 (true, None) => "yes".into(),
                 (true, Some(reason)) => format!("yes, but {reason}"),
                 (false, Some(reason)) => format!("no: {reason}"),
-                (false, None) => match StateView::of(node, member, None, state).state_cause {
+                (false, None) => match views::state_view(node, member, None, state).state_cause {
                     Some(cause) => format!("no: {cause}"),
                     None => "no".into(),
                 },

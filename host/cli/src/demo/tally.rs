@@ -1,8 +1,7 @@
 //! Turns events into lines of text, and counts them for the summary.
 
 use api::json::operator_name;
-use api::members::{NodeCounts, OwnerEvent};
-use api::standing::MoveView;
+use api::members::NodeCounts;
 use kernel::model::policies::Slot;
 use kernel::model::records::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
@@ -30,7 +29,7 @@ impl Tally {
         match event {
             ClusterEvent::Round(record) => self.round(record),
             ClusterEvent::Moved(moved) => {
-                let reason = MoveView::of(moved, state).reason.unwrap_or_default();
+                let reason = views::move_view(moved, state).reason.unwrap_or_default();
                 self.moved(&Move { reason, ..Move::clone(moved) }, &name(state, &moved.node))
             }
             ClusterEvent::Claimed { node, answer: Ok(paid) } => {
@@ -81,7 +80,7 @@ impl Tally {
                 state.quorum()
             )],
             ClusterEvent::Owner { node, now_ms, change } => {
-                let event = OwnerEvent::of(node, *now_ms, change, state);
+                let event = views::owner_event(node, *now_ms, change, state);
                 vec![format!("owner       {}: {}", event.name.unwrap_or_else(|| node.short()), event.what)]
             }
             ClusterEvent::Sealed(batch) => self.sealed(batch, state),

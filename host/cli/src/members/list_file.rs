@@ -3,7 +3,7 @@
 //! Invariant: a line that may be a row is either read, or counted as skipped. A file of another form is refused, because
 //! its URLs may be those of something else, such as sponsors. The kernel decides which URLs become members.
 
-pub(crate) mod columns;
+mod columns;
 mod hosts;
 mod json;
 mod lines;
@@ -32,6 +32,8 @@ pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
 pub use self::skipped::unusable_rows;
 pub use commands::skipped_lines::SkippedLines;
+
+pub use self::columns::names;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;

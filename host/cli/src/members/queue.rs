@@ -54,11 +54,11 @@ fn queue_text(answer: &api::members::Queue) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{KEY, check};
     use commands::client::decode;
     use serde_json::json;
 
     use super::*;
+    use crate::testing::{KEY, check};
 
     #[test]
     fn the_queue_shows_each_turn() {

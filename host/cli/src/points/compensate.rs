@@ -24,7 +24,7 @@ use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
 use self::deductions::Refund;
-use crate::members::list_file::columns::names;
+use crate::members::list_file::names;
 use crate::options::start::{Start, start};
 use file::Line;
 

@@ -66,11 +66,11 @@ fn rewards_text(answer: &api::points::Rewards) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{KEY, check};
     use commands::client::decode;
     use serde_json::json;
 
     use super::*;
+    use crate::testing::{KEY, check};
 
     #[test]
     fn rewards_end_with_the_total() {

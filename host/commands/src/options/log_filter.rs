@@ -28,6 +28,7 @@ const CRATES: &[&str] = &[
     "store",
     "supernode",
     "validator",
+    "views",
     "wire",
 ];
 

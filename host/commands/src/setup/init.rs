@@ -11,6 +11,7 @@ use kernel::{is_name, nearest};
 use local::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
+use server::gitignore;
 
 use super::{machine, obstacles};
 use crate::block_on;
@@ -21,7 +22,6 @@ use crate::options::output::OutputOptions;
 use crate::options::values::{assignment, name, role, server_name, service_path};
 use crate::program::Program;
 use crate::text::{note, pairs};
-use server::gitignore;
 
 const DEFAULT_CLUSTER: &str = "lab";
 

@@ -35,7 +35,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::members::HeldMember;
 use api::status::{Alert, ClusterAlerts};
 use kernel::model::policies::Slot;
 use kernel::replay::history_reach::HistoryDemand;
@@ -462,7 +461,7 @@ impl Health {
             has_lost_history: state.has_lost_history(),
             unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
             held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
-            held_members: (HeldMember::first_of(state), state.held_members().len()),
+            held_members: (views::first_held_members(state), state.held_members().len()),
             suspect_rounds: decisions::suspect_rounds(state, causes),
             unready_policies: decisions::unready_policies(state, node),
             failing_policies: decisions::failing_policies(state, faulty_rounds),

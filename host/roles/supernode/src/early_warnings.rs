@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::json::name_of;
 use kernel::model::members::{Member, Warning};
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use kernel::rules::members::unpaid::UnpaidMembers;
@@ -15,6 +14,7 @@ use rest::bus::Events;
 use store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use views::name_of;
 
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;

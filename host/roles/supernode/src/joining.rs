@@ -4,7 +4,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use api::members::StateView;
 use api::problem::Problem;
 use config::{Config, PeerAddress, parse_address};
 use kernel::model::access::{Applicant, TrustedRole};
@@ -175,7 +174,7 @@ impl SetupService {
     ) -> Result<Response<pb::LastIncidentAnswer>, Status> {
         let (node, _) = caller(&request)?;
         let (member, report, settled) = self.group.read(|state| {
-            (state.members.get(&node).cloned(), StateView::report(&node, None, state), state.rounds.settled)
+            (state.members.get(&node).cloned(), views::state_report(&node, None, state), state.rounds.settled)
         });
         let member = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
         let outages = self.group.read(|state| outages::OutageReader::of_member(&node, &member, state));

@@ -12,9 +12,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::action::ActionKind::ListNodes;
-use api::checks::MemberChecks;
 use api::events::EventKind;
-use api::members::{Diagnosis, Evidence};
 use api::status::{Alert, AlertCode};
 use kernel::NodeId;
 use local::json_file::JsonFile;
@@ -26,6 +24,7 @@ use raft::Group;
 use rest::Context;
 use rest::bus::{Audience, Event, Start, Update};
 use tokio::time::MissedTickBehavior;
+use views::{Diagnosis, Evidence};
 
 use crate::SuperPart;
 use crate::alerts::{AlertTracker, Leader};
@@ -110,7 +109,7 @@ fn about_event(members: &mut ReportedMembers, event: &Event, group: &Group, chec
     group.read(|state| {
         // Each settlement can move thousands of members, so this reads no history.
         members.after_event(event, state, |node: &NodeId| {
-            let checks = MemberChecks::latest(node, checked.as_deref(), state);
+            let checks = views::latest_checks(node, checked.as_deref(), state);
             Diagnosis::of(node, state.members.get(node)?, Evidence::of_checks(checks.as_ref()), state).cause
         })
     })

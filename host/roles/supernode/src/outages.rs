@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeBounds as _};
 
 use api::json::non_empty;
-use api::members::{Diagnosis, Evidence, NodeOutage, OutageView};
+use api::members::{NodeOutage, OutageView};
 use api::period::Period;
 use kernel::model::members::{Member, Outage, OutageRow};
 use kernel::model::time::ClusterTime;
 use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State};
 use store::{Direction, OutageKey, Page, Seek, Store, StoreError};
+use views::{Diagnosis, Evidence};
 use wire::message::LATEST_OUTAGES;
 
 /// Most rows that one page looks at.
@@ -209,7 +210,7 @@ pub fn view(row: &OutageRow, state: &State) -> NodeOutage {
     let now_ms = state.rounds.settled_ms;
     let outage = match member.filter(|_| row.outage.until_ms.is_none()) {
         Some(member) => {
-            OutageView::diagnosed(&row.outage, &Diagnosis::of(node, member, Evidence::default(), state), now_ms)
+            views::diagnosed_outage(&row.outage, &Diagnosis::of(node, member, Evidence::default(), state), now_ms)
         }
         None => OutageView::of(&row.outage, now_ms),
     };

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use api::checks::{
     AddressFamily, OldPoolView, OldReason, Order, PoolAnswer, PoolState, PoolView, Server, TargetGroup, URL,
-    active_transport, check_transport, mirror_list,
+    check_transport, mirror_list,
 };
 use api::json::nonzero_round;
 use api::problem::Problem;
@@ -123,7 +123,7 @@ impl PoolSnapshot {
     fn renew(self: &Arc<Self>, basis: &PoolBasis) -> Arc<Self> {
         let state = basis.state();
         let members = Members::of(&state);
-        let old_in_cluster = OldPoolView::of(&state);
+        let old_in_cluster = views::old_pool_view(&state);
 
         if members == self.members && old_in_cluster == self.old_in_cluster {
             return Arc::clone(self);
@@ -338,7 +338,7 @@ fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64
         round: state.rounds.settled.0,
         settled_ms,
         trusted_round: nonzero_round(state.rounds.trusted),
-        transport: active_transport(state).map(Into::into),
+        transport: views::active_transport(state).map(Into::into),
         scope: None,
         candidates: None,
         entries: Vec::new(),
@@ -382,9 +382,9 @@ fn urls(pool: &PoolView) -> String {
 #[cfg(test)]
 mod tests {
     use kernel::Settings;
+    use supernode::test_cluster::TestCluster;
 
     use super::*;
-    use supernode::test_cluster::TestCluster;
 
     #[test]
     fn the_pool_is_stale_without_a_leader_or_without_rounds() {

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use api::checks::{CheckView, MemberChecks, NodeChecked};
+use api::checks::{CheckView, NodeChecked};
 use api::json::non_empty;
-use api::members::StateView;
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -65,7 +64,7 @@ fn describe(
         check,
         stored: is_stored,
         in_pool: state.is_in_pool(member),
-        state: StateView::of(node, member, MemberChecks::latest(node, last_round, state).as_ref(), state),
+        state: views::state_view(node, member, views::latest_checks(node, last_round, state).as_ref(), state),
         excluded_until_ms: member.hot.standing.is_excluded().then(|| state.round_end_ms(last_excluded)),
     })
 }

@@ -49,7 +49,7 @@ pub async fn node_badge(
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         // A super in trouble may have outdated data, so its badge shows the state as unknown.
         let is_current = own_trouble(state, has_leader, now_ms).is_none();
-        let shown = if is_current { NodeState::of(&node, member, state) } else { NodeState::Unknown };
+        let shown = if is_current { views::node_state(&node, member, state) } else { NodeState::Unknown };
         // The name is not escaped. That is safe, because a valid name has no character that XML interprets.
         let name = if is_member_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
         Ok::<_, Problem>((node, name, shown))

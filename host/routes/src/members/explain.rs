@@ -22,17 +22,13 @@ mod tests;
 
 use api::action::Action;
 use api::checks::MemberChecks;
-use api::json::{name_of, non_empty, nonzero_round};
+use api::json::{non_empty, nonzero_round};
 use api::kinds::RecentRound;
 use api::members::explanation::{
-    Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
+    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
-use api::members::{
-    CauseKind, Diagnosis, Evidence, FormerKey, KeyView, ListMembership, MaintenanceWindow, NodeObservation,
-    NodeWarning, PolicyReadings, ReliabilityView, StateView, last_success_ms,
-};
+use api::members::{CauseKind, FormerKey, ListMembership, PolicyReadings, StateView};
 use api::rounds::{FaultView, RoundSummary};
-use api::standing::MoveView;
 use api::status::RefusalView;
 use api::typed::Typed;
 use kernel::base::limits::OBJECTION_PAUSE_MS;
@@ -48,6 +44,7 @@ use rest::access::Caller;
 use store::{Store, StoreError};
 use supernode::outages::OutageReader;
 use supernode::read_state::ReadState;
+use views::{Diagnosis, Evidence, NodeObservation, last_success_ms, name_of};
 
 use crate::rounds::days::{daily_presence, expected_rounds};
 use last_failure::{read_last_failure, round_to_search};
@@ -239,7 +236,7 @@ pub fn explain(
             reported: policies.readings.filter(|_| caller.sees_readings(&node, public_inputs, state)),
             observation: stored.facts.map(|facts| facts.observation.into()),
             condition: stored.facts.map(|facts| facts.condition.into()),
-            excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| RoundExcuse::of(excuse, state)),
+            excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| views::round_excuse(excuse, state)),
             recent: stored.recent.iter().map(Into::into).collect(),
             last_up_round: nonzero_round(stored.last_up),
             check_policy: policies.check,
@@ -248,12 +245,12 @@ pub fn explain(
             exceptions: stored.exceptions.iter().map(Into::into).collect(),
             reward_policy: policies.reward,
             points: stored.reward.map(|reward| reward.points),
-            moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
+            moves: stored.moves.iter().map(|moved| views::move_view(moved, state)).collect(),
             others: stored.others.map(|others| others_view(&others, shows_others, state)),
             now: Situation {
                 state: row.into(),
                 warning: observation.warning().map(|warning| warning.text),
-                warnings: NodeWarning::all_of(&member, &observation, state),
+                warnings: views::node_warnings(&member, &observation, state),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(Into::into),
                 refused: observation.refusal.as_ref().and_then(|refusal| refusal.limit.clone()),
                 refusal: observation.refusal.clone().map(|it| RefusalView { code: it.code.into(), reason: it.reason }),
@@ -264,7 +261,7 @@ pub fn explain(
                 pool_return_round: pool.return_round.map(|round| round.0),
                 ..situation_of((&node, &member), latest, settled, outlook, caller, state)
             },
-            reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), with_bans, state),
+            reliability: views::reliability_view(state.members.get(&node).unwrap_or(&member), with_bans, state),
             ban_rounds: stored.ban_rounds,
             outages: outages.latest,
             outages_7d: outages.last_week,
@@ -357,7 +354,7 @@ impl ServiceChecks {
         } else {
             read_latest(cluster, store, member, latest, settled)?
         };
-        let latest_checks = match cluster.read_state(|state| MemberChecks::of_spot_check(node, state)) {
+        let latest_checks = match cluster.read_state(|state| views::spot_checks(node, state)) {
             Some(spot) => Some(spot),
             None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
         };
@@ -397,7 +394,7 @@ fn others_view(others: &Others, shows_others: bool, state: &State) -> OthersHit 
         warned: others.hits.warned,
         suspended: others.hits.suspended,
         banned: others.hits.banned,
-        moves: others.named.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
+        moves: others.named.iter().filter(|_| shows_others).map(|moved| views::move_view(moved, state)).collect(),
     }
 }
 
@@ -552,14 +549,14 @@ fn situation_of(
         round: settled.0,
         observation: latest.observation.into(),
         condition: latest.condition.into(),
-        excuse: RoundExcuse::of_last_round(member, latest, state),
+        excuse: views::last_round_excuse(member, latest, state),
         last_served_ms: last_success_ms(member, state),
         standing: hot.standing.into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
-        expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
+        expelled: views::key_view(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
         list: ListMembership::of(member),
         owner: member.owner_key().map(Into::into),
         next_key: state.next_key(node).map(Into::into),
@@ -571,7 +568,7 @@ fn situation_of(
         endpoint: None,
         pool_return_round: None,
         checks: None,
-        maintenance: MaintenanceWindow::next(member, state.clock.stamp_ms, state),
+        maintenance: views::next_maintenance(member, state.clock.stamp_ms, state),
         objection: member.objection().map(|objection| objection.status().into()),
         may_object,
         may_object_ms: pause_end_ms

@@ -2,7 +2,7 @@
 
 pub mod fit;
 
-use api::members::{ForecastFit, NetworkForecast, NodeForecast, ReliabilityView};
+use api::members::{ForecastFit, NetworkForecast, NodeForecast};
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use kernel::NodeId;
@@ -28,7 +28,7 @@ pub async fn node_forecast(
     let with_bans = member_days(&app, freshness, node).await?.body.total;
     let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-        let figures = ReliabilityView::of(member, with_bans, state);
+        let figures = views::reliability_view(member, with_bans, state);
         Ok(NodeForecast { sentences: figures.sentences(), figures })
     });
     read.await?.transpose()
@@ -43,7 +43,7 @@ pub async fn network_forecast(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<NetworkForecast>, Problem> {
-    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, NetworkForecast::of).await
+    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, views::network_forecast).await
 }
 
 /// Learns the two constants of the forecast from the last month, and scores them beside the current ones.

@@ -61,7 +61,7 @@ fn describe_key(key: &NodeId, status: &KeyStatus, wanted_status: Option<&str>, s
     if wanted_status.is_some_and(|wanted| wanted != KeyView::status_name(status)) {
         return None;
     }
-    KeyView::of(key, state)
+    views::key_view(key, state)
 }
 
 fn list_keys(state: &Cluster, wanted_status: Option<&str>, seek: Option<Seek<NodeId>>, limit: usize) -> Keys {

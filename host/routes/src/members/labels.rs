@@ -137,7 +137,7 @@ fn plan(
     let rows: Vec<LabelRow> = body.rows.iter().map(|row| resolve_row(row, named)).collect();
     let plan = state.plan_labels(&body.keys, &rows, body.remove_others)?;
     let table = plan.table();
-    let answer = LabelsSet { preview_digest: table.digest().to_string(), ..LabelsSet::of(&plan, state) };
+    let answer = LabelsSet { preview_digest: table.digest().to_string(), ..views::labels_set(&plan, state) };
 
     // A repeated request reports the number of changes that its first attempt made.
     if let Some(Reply::Changed { count }) = change.first_reply(state)? {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds as _, RangeInclusive};
 
-use api::members::{NodeView, Nodes, OtherNode, StateFilter, is_connected, other_view};
+use api::members::{NodeView, Nodes, OtherNode, StateFilter};
 use api::problem::{Code, Problem};
 use api::sorting::STANDINGS;
 use axum::extract::State;
@@ -19,6 +19,7 @@ use rest::list_query;
 use rest::paging::{self, MAX_PAGE_ITEMS, page_links};
 use serde::Deserialize;
 use store::{Direction, Page, Seek};
+use views::{is_connected, other_view};
 
 use super::labels::LabelFilters;
 use super::observations::Observations;
@@ -181,7 +182,7 @@ impl Row<'_> {
     pub fn view(self, node: &NodeId, observations: &Observations, state: &Cluster) -> NodeView {
         let observation = observations.with_service(node, state);
         match self {
-            Self::Member(member) => NodeView::of(node, member, &observation, state),
+            Self::Member(member) => views::node_view(node, member, &observation, state),
             Self::Other(other) => other_view(node, other, &observation),
         }
     }
@@ -238,7 +239,9 @@ impl NodesQuery {
 
 /// Whether the parameter `state` selects a node. Only members have a state.
 fn has_state(node: &NodeId, member: Option<&Member>, wanted: &str, state: &Cluster) -> bool {
-    StateFilter::parse(wanted).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
+    StateFilter::parse(wanted)
+        .zip(member)
+        .is_some_and(|(filter, member)| views::is_selected(filter, node, member, state))
 }
 
 /// Whether the parameter `name` selects a name. No name has a `*`.

@@ -42,7 +42,7 @@ pub async fn lists(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Lists>, Problem> {
-    app.read(app.await_freshness(query.level()).await?, Lists::of).await
+    app.read(app.await_freshness(query.level()).await?, views::lists_view).await
 }
 
 /// Makes the members of a list equal to these rows.
@@ -109,13 +109,13 @@ impl SyncRequest {
         let plan = state.plan_sync(list, prepared);
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
             // The sync was applied, even if the cluster has no capacity for it any more.
-            let planned = plan.as_ref().map(|plan| ListSynced::of(state, plan)).unwrap_or_default();
+            let planned = plan.as_ref().map(|plan| views::list_synced(state, plan)).unwrap_or_default();
             return Ok((self.repeated_answer(&first, planned), None));
         }
 
         let plan = plan?;
         let answer =
-            ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(state, &plan) };
+            ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..views::list_synced(state, &plan) };
         let differs_from_preview = body.preview_digest.as_ref().is_some_and(|seen| *seen != answer.preview_digest);
         if differs_from_preview && !plan.changes.is_empty() {
             let detail = format!("the list {list} has changed since the preview; this sync was not applied");

@@ -40,7 +40,7 @@ async fn respond_with_objection(
 ) -> Result<ChangeResponse<ObjectionView>, Problem> {
     respond(app, node, move |node, member, state| {
         let named = member.objections().find(|objection| Some(u64::from(objection.number())) == number);
-        Some(ObjectionView::of(node, named.or(member.objection())?, state))
+        Some(views::objection_view(node, named.or(member.objection())?, state))
     })
     .await
 }
@@ -112,7 +112,7 @@ pub async fn list(
 fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, open: Option<bool>, state: &Cluster) -> Objections {
     let (by_member, links) = filtered_page_of_map(&state.members.by_key, seek, limit, |node, member| {
         let views: Vec<_> =
-            matching_objections(member, open).map(|objection| ObjectionView::of(node, objection, state)).collect();
+            matching_objections(member, open).map(|objection| views::objection_view(node, objection, state)).collect();
         if views.is_empty() { None } else { Some(views) }
     });
     Objections { objections: by_member.into_iter().flatten().collect(), total: None, links }
@@ -134,7 +134,7 @@ fn list_by_time(sorted: SortedPage, open: Option<bool>, state: &Cluster) -> Obje
         // A member can have several objections. The position's time says which one belongs here.
         for objection in matching_objections(member, open) {
             if *value == Some(SortValue::Number(objection.time_ms)) {
-                objections.push(ObjectionView::of(node, objection, state));
+                objections.push(views::objection_view(node, objection, state));
             }
         }
     }

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::checks::MemberChecks;
-use api::members::{NodeObservation, OtherNode};
+use api::members::OtherNode;
 use api::problem::Problem;
 use config::Role;
 use kernel::model::checks::CheckedRound;
@@ -15,6 +14,7 @@ use supernode::bulletins::SharedFacts;
 use supernode::connected_followers::ConnectedFollowers;
 use supernode::early_warnings::EarlyWarnings;
 use supernode::refused_members::RefusedMembers;
+use views::NodeObservation;
 use wire::records::NodeInfo;
 
 use super::readings::LatestReadings;
@@ -147,7 +147,7 @@ impl Observations {
 
         NodeObservation {
             in_pool: is_published(node, state),
-            checks: MemberChecks::latest(node, self.checked.as_deref(), state),
+            checks: views::latest_checks(node, self.checked.as_deref(), state),
             refusal,
             warnings: self.warnings.all_of(state, node),
             reported: self.readings.as_ref().map(|readings| readings.view(node, state)).unwrap_or_default(),

@@ -1,9 +1,10 @@
 //! Orders of the list of nodes other than that of the public keys.
 
-use api::members::{last_answer_ms, points_of};
+use api::members::points_of;
 use api::problem::Problem;
 use api::sorting::{NodeField, SortValue, parse_sort};
 use kernel::{NodeId, State as Cluster};
+use views::last_answer_ms;
 
 use super::list::Row;
 use super::observations::Observations;

@@ -5,9 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use api::json::non_empty;
-use api::members::{
-    Diagnosis, Evidence, GroupTallies, IdleNode, NodeGroup, NodeNotUp, PageNodes, StateFilter, UntroubledNode,
-};
+use api::members::{IdleNode, NodeGroup, NodeNotUp, PageNodes, StateFilter, UntroubledNode};
 use api::problem::Problem;
 use api::status::HealthState;
 use axum::extract::State;
@@ -15,6 +13,7 @@ use kernel::model::members::Member;
 use kernel::{NodeId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
+use views::{Diagnosis, Evidence, GroupTallies};
 
 use super::observations::Observations;
 use crate::App;
@@ -103,7 +102,7 @@ impl Tally {
             self.all.clear();
         }
 
-        if StateFilter::NotUp.selects(node, member, state) {
+        if views::is_selected(StateFilter::NotUp, node, member, state) {
             self.not_up_total += 1;
             self.not_up.insert(ByLastServed {
                 last_served_ms: Reverse(state.last_served_ms(member)),
@@ -115,7 +114,7 @@ impl Tally {
             }
         }
 
-        if StateFilter::Idle.selects(node, member, state) {
+        if views::is_selected(StateFilter::Idle, node, member, state) {
             self.idle_total += 1;
             self.idle.insert(ByName { name: member.profile.name.clone(), node: *node });
             if self.idle.len() > MAX_NODES {

@@ -142,5 +142,5 @@ fn describe_ownership(node: &NodeId, member: &Member, state: &Cluster, is_about_
     // the new owner's address, by repeating the request with which it gave the node away.
     let is_visible = is_about_address || !state.hides_payout_addresses();
     let payout_address = member.payout_address().map(|address| address.shown(is_visible));
-    Ownership { payout_address, ..Ownership::of(node, member, state) }
+    Ownership { payout_address, ..views::ownership(node, member, state) }
 }

@@ -1,7 +1,6 @@
 //! Counts of members, for clients that would otherwise read the whole list.
 
-use api::checks::OldPoolView;
-use api::members::{HeldMember, MemberSummary, NodeState};
+use api::members::MemberSummary;
 use api::problem::Problem;
 use api::sorting::STANDINGS;
 use api::status::{MembersByActivity, NetworkHealth, PoolHealth};
@@ -71,7 +70,7 @@ impl Tally {
     fn finish(self, state: &Cluster) -> MemberSummary {
         let pool = state.running_check().map(|_| PoolHealth {
             size: self.pool.of(state).len() as u64,
-            old: OldPoolView::of(state).map(|old| old.reason),
+            old: views::old_pool_view(state).map(|old| old.reason),
             is_enforced: state.check_mode() == CheckMode::Enforce,
         });
 
@@ -84,7 +83,7 @@ impl Tally {
         MemberSummary {
             text: self.summary.states_text(),
             health,
-            held: HeldMember::first_of(state),
+            held: views::first_held_members(state),
             held_total: state.held_members().len(),
             pays: state.pays_points(),
             ..self.summary
@@ -94,11 +93,11 @@ impl Tally {
 
 fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
     let Tally { summary, by_activity, .. } = tally;
-    by_activity.add(node, member, state);
-    *summary.states.entry(NodeState::counted(node, member, state)).or_default() += 1;
+    views::count_activity(by_activity, node, member, state);
+    *summary.states.entry(views::counted_state(node, member, state)).or_default() += 1;
 
     // Unlike the standing in force, the shown one can also be `retired` or `expelled`.
-    let shown_standing = summary.counts.add(node, member, state);
+    let shown_standing = views::count_member(&mut summary.counts, node, member, state);
     if let Some(count) = summary.shown_standings.get_mut(shown_standing) {
         *count += 1;
     }

@@ -55,8 +55,8 @@ pub async fn account(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<AccountView>, Problem> {
     let found = app.read(app.await_freshness(query.level()).await?, move |state| match owner {
-        AccountOwner::Treasury => Ok(AccountView::treasury(state)),
-        AccountOwner::Key(key) => AccountView::of(&key, state).ok_or_else(|| unknown_account(&key)),
+        AccountOwner::Treasury => Ok(views::treasury_view(state)),
+        AccountOwner::Key(key) => views::account_view(&key, state).ok_or_else(|| unknown_account(&key)),
     });
     found.await?.transpose()
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use api::action::ActionKind;
 use api::hint;
-use api::json::name_of;
 use api::points::{DeductionLine, Deductions};
 use api::problem::{Code, Problem};
 use axum::extract::State;
@@ -17,6 +16,7 @@ use rest::store_failed;
 use serde::Deserialize;
 use store::{Seek, Store, StoreError};
 use utoipa::IntoParams;
+use views::name_of;
 
 use crate::App;
 use crate::response::ReadResponse;

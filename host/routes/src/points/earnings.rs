@@ -344,7 +344,7 @@ impl Request {
         let mut current_keys = BTreeMap::new();
         for (node, income) in self.nodes.iter().zip(&sums.income) {
             let may_have_rows = node.may_be_paid && !self.payouts.is_empty();
-            if may_have_rows && income.iter().any(|sum| Amounts::of(sum).points > 0) {
+            if may_have_rows && income.iter().any(|sum| views::amounts(sum).points > 0) {
                 let current = node.earner.node;
                 current_keys.extend(store.keys_of(current)?.into_iter().map(|key| (key, current)));
             }
@@ -393,7 +393,7 @@ impl Request {
 
         let mut nodes = Vec::with_capacity(self.nodes.len());
         for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.iter().zip(&sums.income) {
-            let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
+            let amounts: Vec<_> = income.iter().map(views::amounts).collect();
             for (period, amounts) in periods.iter_mut().zip(&amounts) {
                 period.total = period.total.plus(*amounts);
             }

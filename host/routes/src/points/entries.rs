@@ -1,8 +1,7 @@
 //! Movements of points of an account, as pages of JSON or as one CSV file.
 
-use api::json::name_of;
 use api::period::Period;
-use api::points::{Amounts, Entries, EntriesTotal, EntryView};
+use api::points::{Entries, EntriesTotal, EntryView};
 use api::problem::{Code, Problem};
 use api::text::{format_utc, note_cells};
 use axum::extract::State;
@@ -14,6 +13,7 @@ use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use store::{AccountLine, Earner, LineKey, Page, Seek, Store, StoreError};
+use views::name_of;
 
 use crate::App;
 use crate::csv_file::{self, Format};
@@ -86,7 +86,7 @@ pub async fn entries(
         },
         move |(page_or_problem, total, since), state| {
             page_or_problem.map(|page| Entries {
-                entries: page.items.iter().map(|item| EntryView::of(item, account.key(), state)).collect(),
+                entries: page.items.iter().map(|item| views::entry_view(item, account.key(), state)).collect(),
                 total,
                 links: history_links(&page, seek.as_ref(), since, state),
             })
@@ -141,7 +141,7 @@ impl Account {
         Ok(sums.and_then(|sums| {
             let income = sums.income.first()?.first()?;
             let of_period = sums.caveats.first()?;
-            let earnings = Amounts::of(income);
+            let earnings = views::amounts(income);
             Some(EntriesTotal {
                 amount: earnings.points.saturating_add(income.moved),
                 earnings,
@@ -304,7 +304,7 @@ async fn read_csv(
         move |page_or_problem, state| {
             let page = page_or_problem?;
             let items = page.items.iter().zip(note_cells(&notes));
-            let rows = items.map(|(item, notes)| csv_line(EntryView::of(item, account.key(), state), notes));
+            let rows = items.map(|(item, notes)| csv_line(views::entry_view(item, account.key(), state), notes));
             Ok::<_, Problem>((csv_file::lines(header, rows)?, page.next))
         },
     );

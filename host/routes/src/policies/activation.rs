@@ -3,7 +3,7 @@
 use api::change::{EffectiveFrom, Reason};
 use api::json::to_json;
 use api::kinds::Readiness;
-use api::policies::{ActivateAllBody, ActivateBody, ActivatedPolicies, ReplicaView, SlotAccepted, replicas};
+use api::policies::{ActivateAllBody, ActivateBody, ActivatedPolicies, ReplicaView, SlotAccepted};
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -11,6 +11,7 @@ use kernel::model::policies::Slot;
 use kernel::{Digest, Operation, Reply, RoundId};
 use rest::input::JsonBody;
 use rest::parameters::{DryRunQuery, PreviewBody};
+use views::replicas;
 
 use crate::App;
 use crate::approvals::ask_for_approval;

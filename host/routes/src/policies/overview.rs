@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::json::{name_of, non_empty};
+use api::json::non_empty;
 use api::members::points_of;
 use api::policies::{Decision, Earner, PageDecisions, PagePoints, PagePolicy};
 use api::problem::Problem;
-use api::standing::MoveView;
 use axum::extract::State;
 use kernel::model::members::Member;
 use kernel::model::policies::Slot;
 use kernel::{Move, NodeId, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use store::{Store, StoreError};
+use views::name_of;
 
 use super::decisions::{RewardCache, of_round, read_moves};
 use super::withheld::Ownerless;
@@ -152,7 +152,7 @@ fn page_policy(slot: Slot, decisions: Vec<Decision>, moves: &[LatestMove], state
         slot: slot.name(),
         name: non_empty(&row.description.name),
         decisions,
-        moves: moves.iter().map(|latest| MoveView::of(&latest.moved, state)).collect(),
+        moves: moves.iter().map(|latest| views::move_view(&latest.moved, state)).collect(),
         move_counts: moves.iter().map(|latest| (latest.moved.to.name().to_owned(), latest.count)).collect(),
     })
 }

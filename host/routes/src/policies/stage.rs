@@ -8,14 +8,13 @@
 use std::sync::Arc;
 
 use api::action::ActionKind;
-use api::approvals::ApprovalsView;
 use api::checks::CheckView;
 use api::hint;
-use api::json::{name_of, non_empty};
+use api::json::non_empty;
 use api::kinds::ConcernKind;
 use api::policies::{
-    Difference, DryRunView, PolicyAbout, PolicyConcern, PolicyParts, RemovedView, ShadowFault, ShadowView, StageBody,
-    StagedView, TrialView, replicas,
+    DryRunView, PolicyAbout, PolicyConcern, PolicyParts, RemovedView, ShadowFault, ShadowView, StageBody, StagedView,
+    TrialView,
 };
 use api::problem::{Code, Problem};
 use axum::body::Body;
@@ -42,6 +41,7 @@ use supernode::checks::trial::TrialResult;
 use supernode::policy_manager::{Assessment, CREDENTIAL_CHECK, Candidate, Staged};
 use supernode::shadow;
 use utoipa::IntoParams;
+use views::{name_of, replicas};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -168,9 +168,9 @@ fn staged_view(slot: Slot, staged: &Staged, assessment: Assessment, state: &Clus
         strikes_reset: staged.strikes_reset,
         removed,
         replicas: replicas(row, state),
-        approvals: ApprovalsView::of(&staged.policy, state),
+        approvals: views::approvals_view(&staged.policy, state),
         about: PolicyAbout::of(row.into(), &state.settings.active),
-        diff: Difference::to_active(slot, row.into(), state),
+        diff: views::differences_to_active(slot, row.into(), state),
         notes,
         warnings: assessment.verdict.warnings(),
         rehearsed: assessment.rehearsed,
@@ -327,9 +327,9 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         name: non_empty(&policy.description.name),
         version: non_empty(&policy.description.version),
         differences: None,
-        approvals: ApprovalsView::of(&digest, state),
+        approvals: views::approvals_view(&digest, state),
         about: PolicyAbout::of(policy, &state.settings.active),
-        diff: Difference::to_active(slot, policy, state),
+        diff: views::differences_to_active(slot, policy, state),
         notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
         handover: Some(handover.into()),
         removes: evicted

@@ -1,7 +1,7 @@
 //! An admin's decisions about earlier sets of validators: imports, withdrawals and reopenings.
 
 use api::change::Changed;
-use api::directory::{self, Directory, ImportedSets, SetName};
+use api::directory::{self, ImportedSets, SetName};
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
 use api::records::{ReopenSetBody, SetsBody};
@@ -48,7 +48,7 @@ pub async fn import_sets(
     let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let freshness = app.await_linearizable().await?;
     let read = app.read(freshness, |state| {
-        (Directory::of(state, state.clock.stamp_ms), state.records.validators.earlier_sets().to_vec())
+        (views::directory(state, state.clock.stamp_ms), state.records.validators.earlier_sets().to_vec())
     });
     let (current, before) = read.await?.body;
     let saved = SavedKeys::open(&envelope, &current)?.directory.record_facts();

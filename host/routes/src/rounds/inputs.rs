@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use api::checks::MemberChecks;
 use api::json::non_empty;
 use api::policies::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use api::problem::{Code, Problem};
@@ -385,7 +384,7 @@ impl RebuiltCall<'_> {
             flags: cell(&members.flags, at),
             memory: self.member_memory(&self.inputs.memory, at),
             extra: members.extra.iter().map(|column| cell(&column.values, at)).collect(),
-            checks: checks.map(|checks| MemberChecks::at(self.settle.round, checks, at, self.state)),
+            checks: checks.map(|checks| views::checks_at(self.settle.round, checks, at, self.state)),
             answer: self.answer(at),
             memory_after: after.map(|after| self.member_memory(after, at)),
         }

@@ -19,7 +19,7 @@ pub async fn page(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<PageView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    app.read(freshness, |state| (Some(state.page_tag()), PageView::of(state))).await.map(Tagged::uncached)
+    app.read(freshness, |state| (Some(state.page_tag()), views::page_view(state))).await.map(Tagged::uncached)
 }
 
 /// Changes the texts of the first page. They are plain text, and apply at once.
@@ -31,5 +31,5 @@ pub async fn set_page(
 ) -> Result<ChangeResponse<PageView>, Problem> {
     let (change, reason) = body.into_change();
     apply_change(&app, by, reason, Operation::SetPage(Box::new(change))).await?;
-    Ok(ChangeResponse(StatusCode::OK, app.read_changed(PageView::of).await?))
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(views::page_view).await?))
 }

@@ -4,7 +4,7 @@
 //! ledger, and appends a remark to the change's text, such as "this node is one of them".
 
 use api::problem::Problem;
-use api::status::{CHANGE_TOPICS, ChangeContext, ChangeHeading, ChangeView, Changes};
+use api::status::{CHANGE_TOPICS, ChangeView, Changes};
 use axum::extract::State;
 use kernel::base::format::pluralize;
 use kernel::model::members::LabelTable;
@@ -15,6 +15,7 @@ use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use store::{Direction, LineKey, Page, Seek, Store, StoreError};
 use supernode::SuperPart;
+use views::{ChangeContext, ChangeHeading};
 
 use crate::App;
 use crate::members::list::check_word;
@@ -240,7 +241,7 @@ impl Filter {
         let mut views = Vec::new();
         for (change, remark) in changes.iter().zip(remarks) {
             if self.matches_search(change, remark.as_deref(), &context) {
-                let mut view = ChangeView::of(change, &context);
+                let mut view = views::change_view(change, &context);
                 view.text.extend(remark.map(|remark| format!("; {remark}")));
                 views.push(view);
             }

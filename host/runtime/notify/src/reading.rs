@@ -1,14 +1,13 @@
 //! What notifications about outages need to know of a node. A super reads it from its state, a watcher from the API, and a
 //! follower from its own view.
 
-use api::checks::url_of;
-use api::json::name_of;
-use api::members::{Cause, CauseKind, Diagnosis, Evidence, ListMembership, NodeDetail, NodeState, OutageView};
+use api::members::{Cause, CauseKind, ListMembership, NodeDetail, NodeState, OutageView};
 use kernel::model::members::{Member, OutageCause};
 use kernel::rules::members::facts::LATELY_MS;
 use kernel::{NodeId, Standing, State};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use views::{Diagnosis, Evidence, name_of, url_of};
 
 use crate::Subject;
 
@@ -69,7 +68,7 @@ impl Reading {
             state: Some(diagnosis.state),
             until_ms: (member.hot.until > cluster.rounds.settled).then(|| cluster.round_end_ms(member.hot.until)),
             is_warned: member.hot.standing == Standing::Warned,
-            outage: outage.map(|outage| OutageView::diagnosed(outage, &diagnosis, now_ms)),
+            outage: outage.map(|outage| views::diagnosed_outage(outage, &diagnosis, now_ms)),
             is_confirmed: member.confirmed_outage().is_some(),
             timed_reason: match outage.map(|outage| &outage.cause) {
                 Some(OutageCause::FailedCheck { timed_reason, .. }) => *timed_reason,

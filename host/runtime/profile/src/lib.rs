@@ -8,7 +8,7 @@
 #![deny(unsafe_code)]
 
 mod allocator;
-mod flame_graph;
+pub mod flame_graph;
 pub mod pprof;
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),

@@ -182,12 +182,12 @@ struct Disconnected;
 
 #[cfg(test)]
 mod tests {
-    use crate::bus::Events;
     use axum::body::to_bytes;
     use net::share::Shared;
     use tokio_stream::StreamExt as _;
 
     use super::*;
+    use crate::bus::Events;
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_frees_its_capacity() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use config::{Config, PeerAddress, Role};
 use kernel::{Operation, Reply, RoundId, Settings};
 use net::keys::NodeKey;
+use node::StartOptions;
 use server::Node;
 use supernode::group::{Disks, Group};
 use tempfile::TempDir;
@@ -13,7 +14,6 @@ use tokio::time::timeout;
 
 use super::requests::{decide, repeat};
 use super::{HANG, end, follower_key, group, rounds_of, start_super};
-use node::StartOptions;
 
 /// With the default, a busy machine causes elections, and idle supers take the processor from other tests.
 const HEARTBEAT_MS: u64 = 200;

@@ -12,6 +12,7 @@ use kernel::model::records::Verdict;
 use serde_json::Value;
 use store::Disk;
 
+use super::http;
 use super::*;
 use crate::kit::cluster::operate;
 use crate::kit::records::{

@@ -1,6 +1,5 @@
 //! Answers the hello of a follower with the kernel's decisions, and updates the follower after each settlement.
 
-use api::directory::Directory;
 use kernel::model::members::{self, HelloRejection, Intent};
 use kernel::rules::members::reception::{Arrival, HelloAnswer, SuperLoad, hello_wait_us};
 use kernel::rules::rounds::welcome::WelcomeContent;
@@ -24,7 +23,7 @@ pub(super) struct PendingHello {
 impl Super {
     /// The directory of a state, signed by this super.
     pub(super) fn directory(&self, state: &State, now_ms: u64) -> SuperMessage {
-        let envelope = self.key.sign_directory(&Directory::of(state, now_ms));
+        let envelope = self.key.sign_directory(&views::directory(state, now_ms));
         SuperMessage::Directory(serde_json::to_vec(&envelope).expect("an envelope is JSON"))
     }
 }

@@ -91,7 +91,7 @@ impl Server {
     pub fn mirror_line(&self, template: &str) -> String {
         let is_path = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '$');
         let appends_path = template.split(URL).skip(1).any(is_path);
-        let line = template.replace(URL, &url::whole(self.scheme, &self.host, &self.service, !appends_path));
+        let line = template.replace(URL, &url::whole_url(self.scheme, &self.host, &self.service, !appends_path));
         line.replace(HOST, url::public_host(self.scheme, &self.host, &self.service).trim_matches(['[', ']']))
     }
 }

@@ -1,17 +1,16 @@
 //! The faults of a policy as JSON, and what to do about them.
 
+use kernel::Digest;
 use kernel::base::format::{format_utc, pluralize};
 use kernel::base::plain::shortened;
-use kernel::model::policies::{FaultKind, PolicyFailure, Slot};
-use kernel::{Digest, Feature, RoundRecord, State};
+use kernel::model::policies::{FaultKind, Slot};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{PolicyView, stored_fault};
+use super::PolicyView;
 use crate::action::ActionKind::{Compensate, ListPolicies, ListRounds, RollBackPolicy};
 use crate::action::Hint;
 use crate::hint;
-use crate::json::non_empty;
 use crate::typed::Typed;
 
 /// Most characters of a config in a hint.
@@ -52,33 +51,6 @@ pub struct FaultyRounds {
 }
 
 impl FailureView {
-    /// Describes a failure. The message comes from `rounds`.
-    pub fn of(slot: Slot, failure: &PolicyFailure, state: &State, rounds: &[RoundRecord]) -> Self {
-        let message = if slot == Slot::Signing {
-            Some(
-                "a record was refused with `policy_fault`; `pingward policy stage signing --dry-run` shows the fault"
-                    .into(),
-            )
-        } else {
-            stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
-        };
-
-        let is_active = state.slot(slot).row.active == Some(failure.policy);
-        let stays = is_active && slot != Slot::Signing && state.has(Feature::GuardedPolicies);
-
-        Self {
-            digest: failure.policy.into(),
-            name: non_empty(&failure.name),
-            round: failure.round.0,
-            time_ms: failure.time_ms,
-            kind: failure.kind.map(Into::into),
-            message,
-            faulty_rounds: failure.series.map(|it| FaultyRounds { first: it.first_round.0, count: it.rounds }),
-            replaced: failure.caused_rollback,
-            stays_because: stays.then(|| "only an operator replaces a policy".into()),
-        }
-    }
-
     /// Whether the policy will fail again with the same inputs. Other faults may come from a busy machine.
     pub fn is_deterministic(&self) -> bool {
         self.kind.as_ref().and_then(Typed::known).is_none_or(FaultKind::is_deterministic)
@@ -114,7 +86,7 @@ impl FailureView {
 
     /// The beginning of the summary, which does not depend on the stored rounds.
     pub fn headline(&self, slot: Slot) -> String {
-        let policy = label(self.name.as_deref(), &self.digest);
+        let policy = policy_label(self.name.as_deref(), &self.digest);
         let round = self.round;
         let time = format_utc(self.time_ms);
         let replaced = if self.replaced { " and was replaced automatically" } else { "" };
@@ -165,26 +137,19 @@ impl FailureView {
 /// The policy to which a rollback returns.
 #[derive(Clone, Debug)]
 pub struct PreviousPolicy {
-    label: String,
-    config: String,
-}
-
-impl PreviousPolicy {
-    /// `None` if no rollback is possible.
-    pub fn of_slot(slot: Slot, state: &State) -> Option<Self> {
-        let digest = state.slot(slot).row.rollback_target()?;
-        let row = state.policies.get(&digest)?;
-        let name = non_empty(&row.description.name);
-        Some(Self { label: label(name.as_deref(), &digest.to_string()), config: row.config.clone() })
-    }
+    /// Its name and the first digits of its digest.
+    pub label: String,
+    /// Its config as JSON.
+    pub config: String,
 }
 
 impl From<&PolicyView> for PreviousPolicy {
     fn from(policy: &PolicyView) -> Self {
-        Self { label: label(policy.name.as_deref(), &policy.digest), config: policy.config.to_string() }
+        Self { label: policy_label(policy.name.as_deref(), &policy.digest), config: policy.config.to_string() }
     }
 }
 
-fn label(name: Option<&str>, digest: &str) -> String {
+/// A policy's name with the first digits of its digest.
+pub fn policy_label(name: Option<&str>, digest: &str) -> String {
     format!("{} ({:.8})", name.unwrap_or("without a name"), digest.trim_start_matches("sha256:"))
 }

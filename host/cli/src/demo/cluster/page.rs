@@ -1,6 +1,5 @@
 //! The texts of the demo's first page. They explain pingward, which the console itself does not.
 
-use api::settings::PageView;
 use kernel::Operation;
 use kernel::model::settings::page::PageChange;
 
@@ -15,7 +14,7 @@ const ABOUT: &str = "Supers ping, pay and ban other people's nodes, and agree on
 impl Cluster {
     /// Writes the page for the nodes of this run, unless a user has edited its title or text in an earlier one.
     pub async fn write_page(&self) -> Result<(), Failure> {
-        let page = self.read(PageView::of).ok_or_else(|| self.no_super_runs())?;
+        let page = self.read(views::page_view).ok_or_else(|| self.no_super_runs())?;
         if page.title.is_some_and(|title| title != TITLE) || page.text.is_some_and(|text| !text.ends_with(ABOUT)) {
             return Ok(());
         }

@@ -211,7 +211,7 @@ fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, sta
     let mut shown = NodeState::Unknown;
     let mut standing = "";
     if let Some((state, member)) = state.zip(member) {
-        shown = NodeState::of(&id, member, state);
+        shown = views::node_state(&id, member, state);
         if !shown.hides_standing(Some(member.hot.standing), state.last_served_ms(member).is_some()) {
             standing = member.hot.standing.name();
         }

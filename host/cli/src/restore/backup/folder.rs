@@ -161,7 +161,7 @@ impl BackupFolder {
 
     /// Deletes what the next file replaces, so call this once that file is on disk. `packs` are those that its run has read.
     pub(super) fn rotate(&mut self, state: &State, grade: Grade, packs: Option<Packs>) -> Result<(), Failure> {
-        let directory = Directory::of(state, 0);
+        let directory = views::directory(state, 0);
         if grade == Grade::Complete && !self.select(replaced, &directory, grade).is_empty() {
             self.check_own(&directory);
         }
@@ -188,7 +188,7 @@ impl BackupFolder {
     ) -> Result<(), Failure> {
         let is_own_history = records.grade() != Grade::OtherHistory;
         if is_own_history {
-            self.check_own(&Directory::of(state, 0));
+            self.check_own(&views::directory(state, 0));
         }
 
         let files = self.surplus_for(state, &records);
@@ -212,7 +212,7 @@ impl BackupFolder {
     }
 
     fn surplus_for(&self, state: &State, records: &SavedRecords) -> Vec<PathBuf> {
-        self.select(surplus, &Directory::of(state, 0), records.grade())
+        self.select(surplus, &views::directory(state, 0), records.grade())
     }
 
     /// Applies a rule to the cluster's own backups.

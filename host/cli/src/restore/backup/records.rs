@@ -114,7 +114,7 @@ impl<'a> RecordCopy<'a> {
     /// Reads what the folder has, and finds out whether that is the cluster's history.
     pub(super) async fn begin(job: &Job<'a>, state: &'a State, folder: Option<&BackupFolder>) -> Self {
         let Job { api, disk, may_be_old, .. } = *job;
-        let directory = Directory::of(state, 0);
+        let directory = views::directory(state, 0);
         let due = state.records_to_back_up();
         let mut inventory = Inventory::new(due.clone());
         let packs = folder.map(|folder| Packs::read(folder.path(), &mut inventory));

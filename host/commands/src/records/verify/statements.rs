@@ -125,7 +125,7 @@ mod tests {
         let signed =
             SignedStatement { statement: tree.statement.clone(), signatures: signers.iter().map(sign).collect() };
         let proof = tree.proof(state.ledger.wallets.keys().next_back().unwrap()).unwrap();
-        (to_json(&HoldingView::of(&proof, &signed)).to_string(), Directory::of(&state, 0))
+        (to_json(&HoldingView::of(&proof, &signed)).to_string(), views::directory(&state, 0))
     }
 
     #[test]

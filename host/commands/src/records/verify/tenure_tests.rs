@@ -118,7 +118,7 @@ impl Cluster {
     }
 
     fn directory(&self) -> Directory {
-        serde_json::from_value(to_json(&Directory::of(&self.state, self.now_ms))).unwrap()
+        serde_json::from_value(to_json(&views::directory(&self.state, self.now_ms))).unwrap()
     }
 
     fn step(&mut self) {

@@ -56,7 +56,7 @@ mod tests {
         let tenures = (1..).zip([unknown, unknown, unknown, known, Tenure::default()]).collect();
         state.records.for_test().validators.limits = Some(SetLimits { tenures, ..SetLimits::default() });
 
-        let finding = check(&Directory::of(&state, 0)).unwrap();
+        let finding = check(&views::directory(&state, 0)).unwrap();
         assert!(finding.detail.ends_with(": 1 (1 key), 2 (2 keys)"), "{finding:?}");
     }
 }

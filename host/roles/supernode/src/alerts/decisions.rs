@@ -3,11 +3,12 @@
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::members::{HeldMember, shares_silence};
+use api::members::HeldMember;
 use api::policies::{FailureView, PreviousPolicy};
 use kernel::model::policies::{FuelUse, Slot};
 use kernel::model::rounds::{Observation, cause};
 use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
+use views::shares_silence;
 
 use super::Health;
 use crate::findings::{Answer, Answers};
@@ -136,9 +137,9 @@ pub(super) fn rounds_of_faults(state: &State) -> Vec<RoundId> {
 pub(super) fn failing_policies(state: &State, rounds: &[RoundRecord]) -> Vec<FailingPolicy> {
     let failing = |slot| FailingPolicy {
         slot,
-        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, state, rounds)),
+        failure: state.recent_failure(slot).map(|failure| views::failure_view(slot, failure, state, rounds)),
         limit: state.slot(slot).row.limiting_setting.clone(),
-        previous: PreviousPolicy::of_slot(slot, state),
+        previous: views::previous_policy(slot, state),
     };
     Slot::ALL.into_iter().filter(|slot| state.is_failing(*slot)).map(failing).collect()
 }

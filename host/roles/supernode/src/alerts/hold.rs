@@ -17,7 +17,7 @@ pub enum PayoutHold {
 
 impl PayoutHold {
     pub(super) fn of(state: &State) -> Option<Self> {
-        if let Some(missing) = MissingRoundsView::all(state).into_iter().next() {
+        if let Some(missing) = views::all_missing_rounds(state).into_iter().next() {
             return Some(Self::LostHistory { missing, has_lost_records: state.has_lost_records() });
         }
         state.unconfirmed_restore().map(|_| Self::Restored { awaited: Vec::from(state.awaited_supers()) })

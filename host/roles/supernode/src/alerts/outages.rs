@@ -9,10 +9,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use api::members::{GroupCount, GroupTallies, GroupTally, OutageStart};
+use api::members::{GroupCount, OutageStart};
 use api::status::{Alert, AlertCode};
 use kernel::{RoundId, State};
 use serde::{Deserialize, Serialize};
+use views::{GroupTallies, GroupTally};
 
 /// In a smaller network, the messages about single nodes say enough.
 const MIN_NETWORK: u64 = 50;

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use api::checks::OldPoolView;
 use api::status::AlertCode;
 use kernel::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckedRound, HostReason, Verdict};
 use kernel::model::members::Member;
@@ -170,7 +169,7 @@ impl CheckWatch {
         problems.extend(refused);
         let list = if has_changed_file { &mut hidden } else { &mut problems };
         list.extend(common_cause(state, checked));
-        list.extend(OldPoolView::of(state).map(CheckProblem::OldPool));
+        list.extend(views::old_pool_view(state).map(CheckProblem::OldPool));
 
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::checks::CheckView;
-use api::json::name_of;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use kernel::model::checks::{Endpoint, Host, HostReason, SpotChecks, SpotResult};
@@ -19,6 +18,7 @@ use kernel::rules::checks::spot::SPOT_BATCH;
 use kernel::{Command, NodeId, Reply, State};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use views::name_of;
 
 use super::{Checker, Job};
 use crate::group::GroupError;

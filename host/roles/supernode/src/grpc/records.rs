@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::{Directory, same_cluster};
+use api::directory::same_cluster;
 use kernel::NodeId;
 use net::announce::AnnouncedNodes;
 use net::grpc::Peer;
@@ -83,7 +83,7 @@ impl RecordsService {
         let now_ms = self.group.now_ms();
         let leader = self.group.leadership().borrow().leader;
         let (cluster, mut directory) =
-            self.group.read(|state| (state.group.cluster.clone(), Directory::of(state, now_ms)));
+            self.group.read(|state| (state.group.cluster.clone(), views::directory(state, now_ms)));
         directory.validators.cut_off =
             leader.is_none_or(|leader| leader == self.key.id() && self.group.problem().is_some());
 

@@ -4,13 +4,13 @@ use std::future::ready;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use api::members::{NodeDetail, NodeObservation};
 use kernel::model::members::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
 use notify::condition::Condition;
 use notify::delivery::{FailureKind, Message, Notifier};
 use notify::{Kind, Subject};
 use rest::bus::Events;
+use views::NodeObservation;
 
 use super::*;
 use crate::alerts::TestSuper;
@@ -42,7 +42,7 @@ impl Watched {
         let state = &self.cluster.state;
         let warnings = self.cluster.warnings(8).all_of(state, &node);
         let observation = NodeObservation { now_ms: state.clock.stamp_ms, warnings, ..NodeObservation::default() };
-        let detail = NodeDetail::of(&node, &state.members[&node], &observation, state);
+        let detail = views::node_detail(&node, &state.members[&node], &observation, state);
 
         let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
         let changes = condition.changes_since(&self.condition, Subject { node, name: None, time_ms: 0 });

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use api::restore::RestoreStatus;
 use config::Config;
 use kernel::model::points::Payout;
 use kernel::model::records::SetId;
@@ -74,7 +73,7 @@ impl Restoration<'_> {
             dropped_validators,
             round: cluster.rounds.settled,
             node: self.founder.node,
-            report: RestoreStatus::of(&cluster).unconfirmed,
+            report: views::restore_status(&cluster).unconfirmed,
             warnings: self.warnings,
             archived,
             replaced,

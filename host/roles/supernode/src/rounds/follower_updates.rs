@@ -5,7 +5,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use api::members::StateView;
 use kernel::model::checks::{CheckMode, CheckedRound};
 use kernel::model::members::{HelloRejection, Warning};
 use kernel::rules::rounds::welcome::WelcomeContent;
@@ -233,6 +232,6 @@ fn stream_action(
 
     let warning = warnings.of(state, node);
     let checks = own_checks(state, checked, node);
-    let report = StateView::report(node, checked, state).map(Box::new);
+    let report = views::state_report(node, checked, state).map(Box::new);
     StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, state: report, ..status }))
 }

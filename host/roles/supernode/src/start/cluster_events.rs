@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api::json::name_of;
 use api::standing::cause_names;
 use api::text::capture_hint;
 use kernel::model::policies::Slot;
@@ -11,6 +10,7 @@ use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
+use views::name_of;
 
 use crate::alerts::suspect_cause;
 use crate::group::Group;

@@ -2,13 +2,14 @@
 
 use std::net::IpAddr;
 
-use api::checks::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView, active_transport, url_of};
+use api::checks::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView};
 use api::json::non_empty;
 use kernel::model::checks::pool::PASS_ROUNDS;
 use kernel::model::checks::{CheckMode, Endpoint, Host, Transport};
 use kernel::model::members::{LabelFilter, Member};
 use kernel::rules::checks::pool::PoolEntry;
 use kernel::{Digest, NodeId, State};
+use views::{active_transport, url_of};
 
 use crate::members::labels::LabelFilters;
 

@@ -28,7 +28,7 @@ pub(super) fn view(lines: &[AccountLine], (node, member): (NodeId, &Member), sta
     Claims {
         claimed: member.hot.claimed.0.saturating_sub(member.paid_out().0),
         penalties: member.hot.penalties.0,
-        latest: lines.iter().map(|line| EntryView::of(line, Some(node), state)).collect(),
+        latest: lines.iter().map(|line| views::entry_view(line, Some(node), state)).collect(),
     }
 }
 

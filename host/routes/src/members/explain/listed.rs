@@ -1,7 +1,6 @@
 //! The sentences and the advice for a listed member, which comes from an operator's list and runs no follower.
 //! These texts therefore name no ping, connection or config file.
 
-use crate::members::explain::advice;
 use api::action::ActionKind;
 use api::kinds::AdviceCause;
 use api::members::ListMembership;
@@ -13,6 +12,7 @@ use super::advice::step;
 use super::sentences::label;
 use super::spans::Sentence;
 use super::{Background, checks};
+use crate::members::explain::advice;
 
 /// Whether a member is listed, and dropped or out of the queue. That is an operator's decision, and no fault of the
 /// member's service.

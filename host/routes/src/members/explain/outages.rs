@@ -1,12 +1,13 @@
 //! A member's latest outages, and their sentences.
 
+use api::members::OutageView;
 use api::members::explanation::{Explanation, OutageSum};
-use api::members::{Diagnosis, OutageView};
 use api::period::Period;
 use kernel::base::format::{format_duration, pluralize};
 use kernel::model::members::OutageKind;
 use store::{Store, StoreError};
 use supernode::outages::OutageReader;
+use views::Diagnosis;
 
 use super::spans::Sentence;
 
@@ -34,7 +35,8 @@ pub(super) fn read(reader: &OutageReader, diagnosis: &Diagnosis, store: &Store) 
         }
     }
 
-    let latest = reader.latest(store)?.iter().map(|outage| OutageView::diagnosed(outage, diagnosis, now_ms)).collect();
+    let latest =
+        reader.latest(store)?.iter().map(|outage| views::diagnosed_outage(outage, diagnosis, now_ms)).collect();
     Ok(Outages { latest, last_week: sum })
 }
 

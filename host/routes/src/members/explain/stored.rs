@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use api::checks::MemberChecks;
-use api::json::name_of;
 use api::kinds::RecentRound;
 use kernel::model::checks::CheckReport;
 use kernel::model::members::Member;
@@ -18,6 +17,7 @@ use store::{MoveKey, Seek, Store, StoreError};
 use supernode::incident::{self, PAGE};
 use supernode::read_state::ReadState;
 use supernode::round_keys::RoundKeys;
+use views::name_of;
 use wire::message::Incident;
 
 use super::ExplainError;

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::members::NodeObservation;
 use kernel::base::format::format_duration;
 use kernel::base::random::Random;
 use kernel::model::members::{OwnerAction, QueueState};
@@ -13,6 +12,7 @@ use kernel::{Answer, Command, Leave, Operation, Settings, Settle};
 use store::Disk;
 use supernode::early_warnings::EarlyWarnings;
 use supernode::test_cluster::TestCluster;
+use views::NodeObservation;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use api::envelope::Envelope;
 use api::json::non_empty;
-use api::members::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance};
+use api::members::{MaintenanceList, MaintenanceView, NextMaintenance};
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, PayloadKind};
 use api::problem::Problem;
 use api::sorting::{SortValue, parse_sort};
@@ -45,7 +45,8 @@ pub async fn end(State(app): State<App>, request: Request) -> Result<ChangeRespo
 
 async fn change(app: &App, request: Request, kind: PayloadKind) -> Result<ChangeResponse<MaintenanceView>, Problem> {
     let node = submit(app, request, kind).await?;
-    respond(app, node, |node, member, state| Some(MaintenanceView::of(node, member, state.clock.stamp_ms, state))).await
+    respond(app, node, |node, member, state| Some(views::maintenance_view(node, member, state.clock.stamp_ms, state)))
+        .await
 }
 
 /// Returns the maintenance windows of a member, and the rest of its quota.
@@ -64,7 +65,7 @@ pub async fn of_node(
 
 fn describe_maintenance(node: &NodeId, now_ms: u64, state: &Cluster) -> Result<MaintenanceView, Problem> {
     let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
-    Ok(MaintenanceView::of(node, member, now_ms, state))
+    Ok(views::maintenance_view(node, member, now_ms, state))
 }
 
 list_query! {
@@ -116,7 +117,7 @@ fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, now_ms: u64, state: &Cl
 }
 
 fn add_by_start(page: &mut SortedPage, node: &NodeId, member: &Member, now_ms: u64, state: &Cluster) {
-    if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
+    if let Some(window) = views::next_maintenance(member, now_ms, state) {
         page.add(node, Some(SortValue::Number(window.start_ms)));
     }
 }
@@ -135,8 +136,8 @@ fn list_by_start(sorted: SortedPage, now_ms: u64, state: &Cluster) -> Maintenanc
 }
 
 fn next_maintenance(node: &NodeId, member: &Member, now_ms: u64, state: &Cluster) -> Option<NextMaintenance> {
-    let window = MaintenanceWindow::next(member, now_ms, state)?;
-    let mut others = MaintenanceWindow::all_open(member, now_ms, state);
+    let window = views::next_maintenance(member, now_ms, state)?;
+    let mut others = views::open_windows(member, now_ms, state);
     others.retain(|other| *other != window);
     Some(NextMaintenance { node: node.into(), name: non_empty(&member.profile.name), window, others })
 }

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use api::period::parse_time;
-use api::points::{Amounts, MembersAndPoints};
+use api::points::MembersAndPoints;
 use api::problem::{Code, Problem};
 use api::text::format_utc;
 use kernel::model::points::{CutOff, Payout, PayoutError};
@@ -69,7 +69,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     let mut later = MembersAndPoints::default();
     for (Balance { number, earned, .. }, periods) in balances.into_iter().zip(&since.income) {
         let old: i64 = if are_reissued_old { periods.iter().map(|income| income.reissued).sum() } else { 0 };
-        let income = periods.iter().map(|income| Amounts::of(income).points).sum::<i64>() - old;
+        let income = periods.iter().map(|income| views::amounts(income).points).sum::<i64>() - old;
         limits.push((number, Points(earned.0.saturating_sub(income))));
         if income > 0 {
             later.members += 1;

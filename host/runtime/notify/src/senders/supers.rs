@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::events::{EventKind, WarningEvent};
-use api::json::name_of;
 use api::kinds::OwnerEventKind;
-use api::members::{Cause, GroupTallies, OwnerEvent, successor};
+use api::members::{Cause, OwnerEvent};
 use api::standing::MoveView;
 use api::text::format_utc;
 use api::typed::Typed;
@@ -16,6 +15,7 @@ use kernel::{NodeId, RoundId, State};
 use rest::bus::Event;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use views::{GroupTallies, name_of, successor};
 
 use crate::outages::{ReportedOutages, Round};
 use crate::reading::{Key, Reading};

@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_super_without_a_majority_confirms_no_export() {
-        let mut directory = Directory::of(&State::default(), 9);
+        let mut directory = views::directory(&State::default(), 9);
         assert!(is_fresh(&directory, Some(1), 5));
 
         directory.validators.cut_off = true;

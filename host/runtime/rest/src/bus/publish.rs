@@ -7,10 +7,8 @@ use api::events::{
     SuspectEvent, WarningEvent,
 };
 use api::kinds::RecordEventKind;
-use api::members::{OwnerEvent, StateView};
+use api::members::StateView;
 use api::rounds::RoundSummary;
-use api::standing::MoveView;
-use api::status::{ChangeContext, ChangeView};
 use api::text::capture_hint;
 use api::typed::Typed;
 use api::{hint, json as view};
@@ -20,6 +18,7 @@ use kernel::replay::shadow::RoundDifference;
 use kernel::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Move, NodeId, PolicyEventKind, RoundId, Standing, State,
 };
+use views::{ChangeContext, name_of};
 use wire::message::FollowerStatus;
 
 use super::{Audience, Events};
@@ -34,7 +33,7 @@ impl Events {
             }
             ClusterEvent::Moved(moved) => self.publish_move(moved, state),
             ClusterEvent::Claimed { node, answer } => {
-                let name = view::name_of(state, node);
+                let name = name_of(state, node);
                 let (result, paid, penalty, earned, wallet) = match answer {
                     Ok(paid) => ("paid", Some(paid.paid.0), None, paid.earned.0, Some(paid.wallet.0)),
                     Err((penalty, earned)) => ("overclaim", None, Some(penalty.0), earned.0, None),
@@ -92,12 +91,12 @@ impl Events {
             ClusterEvent::Changed(change) => {
                 let context = ChangeContext::read(std::slice::from_ref(change), state);
                 let entry = change.clone();
-                let write = move || view::to_json_text(&ChangeView::of(&entry, &context));
+                let write = move || view::to_json_text(&views::change_view(&entry, &context));
                 let audience = if change.is_private() { Audience::Operators } else { Audience::Visitors };
                 self.publish_lazily(kind_of(change), audience, change.now_ms, Box::new(write));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
-                let event = OwnerEvent::of(node, *now_ms, change, state);
+                let event = views::owner_event(node, *now_ms, change, state);
                 self.publish(EventKind::Owner, *now_ms, event);
             }
             ClusterEvent::Payout(payout) => self.publish(EventKind::Payout, payout.time_ms, PayoutEvent::of(payout)),
@@ -217,7 +216,7 @@ impl Events {
     }
 
     fn publish_move(&self, moved: &Move, state: &State) {
-        let data = MoveView::of(moved, state);
+        let data = views::move_view(moved, state);
         if moved.to == Standing::Banned {
             self.publish(EventKind::Standing, moved.now_ms, &data);
             self.publish(EventKind::Ban, moved.now_ms, data);

@@ -29,7 +29,7 @@ impl World {
         for at in 0..self.member_count() {
             let node = self.node_of(at);
             let Some(member) = self.oracle.state.members.get(&node) else { continue };
-            let (state, standing) = (NodeState::of(&node, member, &self.oracle.state), member.hot.standing);
+            let (state, standing) = (views::node_state(&node, member, &self.oracle.state), member.hot.standing);
             let has_fault = self.own_faults[at].healthy_since_us.is_none_or(|since_us| since_us >= round.opened_us);
 
             let mut history = self.oracle.promises.nodes.get(&at).copied().unwrap_or_default();

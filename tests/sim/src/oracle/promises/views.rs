@@ -1,6 +1,5 @@
 //! A node with an open outage stays among those that are not up, and the health of the network counts it.
 
-use api::checks::OldPoolView;
 use api::members::{NodeState, StateFilter};
 use api::status::{HealthState, MembersByActivity, NetworkHealth, PoolHealth};
 use kernel::State;
@@ -18,8 +17,8 @@ impl World {
                 continue;
             }
             outages += 1;
-            let shown = NodeState::of(node, member, state);
-            if shown == NodeState::Unknown || !StateFilter::NotUp.selects(node, member, state) {
+            let shown = views::node_state(node, member, state);
+            if shown == NodeState::Unknown || !views::is_selected(StateFilter::NotUp, node, member, state) {
                 hidden = Some((self.oracle.members[node], shown));
             }
         }
@@ -44,10 +43,10 @@ impl World {
 fn network_health(state: &State) -> NetworkHealth {
     let mut members = MembersByActivity::default();
     for (node, member) in state.members.iter() {
-        members.add(node, member, state);
+        views::count_activity(&mut members, node, member, state);
     }
 
-    let old = OldPoolView::of(state).map(|old| old.reason);
+    let old = views::old_pool_view(state).map(|old| old.reason);
     let pool = PoolHealth { size: state.pool().len() as u64, old, is_enforced: true };
     NetworkHealth::of(&members, Some(pool), None, state.rounds.suspect, &[])
 }

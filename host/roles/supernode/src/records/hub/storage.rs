@@ -266,7 +266,7 @@ mod tests {
         state.group.for_test().cluster = testing::cluster_id();
 
         let removed = NodeKey::from_seed(&[1; 32]).id();
-        let mut directory = Directory::of(&state, 0);
+        let mut directory = views::directory(&state, 0);
         directory.supers.push(SuperEntry {
             node: removed.to_string(),
             name: "a".into(),

@@ -1,7 +1,6 @@
 //! Changes of the group's membership.
 
 use openraft::async_runtime::WatchReceiver as _;
-
 use wire::raft::{ChangeRequest, MembershipChange};
 
 use super::*;

@@ -17,7 +17,7 @@ impl Sentence {
         use ChangeSubject as S;
 
         let about = |topic| move |kind, text| Self { topic, kind, text };
-        let [policies, settings, nodes, points, access, cluster] = super::CHANGE_TOPICS.map(about);
+        let [policies, settings, nodes, points, access, cluster] = api::status::CHANGE_TOPICS.map(about);
 
         let what = &change.subject;
         let from = &change.from;
@@ -148,10 +148,11 @@ fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (&'static
 
 #[cfg(test)]
 mod tests {
+
     use kernel::{Digest, NodeId, State};
 
     use super::*;
-    use crate::status::changes::{ChangeContext, ChangeView};
+    use crate::status::changes::ChangeContext;
 
     #[test]
     fn typed_and_untyped_rows_become_the_same_sentences() {
@@ -214,7 +215,7 @@ mod tests {
 
             if let Some(subject) = untyped.about() {
                 let typed = ChangeLogEntry::new(subject, from.into(), to.into());
-                assert_eq!(ChangeView::of(&typed, &context), ChangeView::of(&untyped, &context));
+                assert_eq!(change_view(&typed, &context), change_view(&untyped, &context));
             }
         }
     }

@@ -1,7 +1,10 @@
+use api::directory::SetName;
+use kernel::Genesis;
 use kernel::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS};
 use kernel::model::records::{PastRecords, SetLimits, Span, Tenure, Withdrawal};
 
 use super::*;
+use crate::directory;
 
 const GENESIS: Genesis = Genesis([7; 16]);
 
@@ -43,7 +46,7 @@ fn the_largest_directories_fit_the_limit_of_released_nodes() {
         state.records.for_test().validators.past = Some(PastRecords { sealed, ..PastRecords::default() });
 
         // The envelope has the payload in base64, and a signature.
-        let payload = serde_json::to_vec(&Directory::of(&state, u64::MAX)).unwrap();
+        let payload = serde_json::to_vec(&directory(&state, u64::MAX)).unwrap();
         assert!(payload.len().div_ceil(3) * 4 + 1_000 < 4 << 20, "{} bytes", payload.len());
     }
 }
@@ -55,7 +58,7 @@ fn a_later_incarnation_learns_the_limits_from_a_directory() {
         (1..=3).map(|version| (version, Withdrawal { is_withdrawn: version > 1, decided_ms: 8 })).collect();
     let limits = SetLimits { tenures, withdrawals };
 
-    let text = serde_json::to_string(&Directory::of(&state_with(4, limits.clone()), 0)).unwrap();
+    let text = serde_json::to_string(&directory(&state_with(4, limits.clone()), 0)).unwrap();
     let directory: Directory = serde_json::from_str(&text).unwrap();
     let sizes: Vec<usize> = directory.validators.sets.iter().map(|set| set.keys.len()).collect();
     assert_eq!(sizes, [1, 0, 0, 1]);
@@ -64,7 +67,7 @@ fn a_later_incarnation_learns_the_limits_from_a_directory() {
 
 #[test]
 fn a_directory_without_tenures_limits_its_ended_sets_to_its_records() {
-    let mut directory = Directory::of(&state_with(2, SetLimits::default()), 0);
+    let mut directory = directory(&state_with(2, SetLimits::default()), 0);
     directory.validators.tenures = None;
     directory.validators.sealed = vec![RecordRange { genesis: GENESIS.to_string(), first: 1, last: 7 }];
 

@@ -1,5 +1,8 @@
 //! Fits the cure of a fault to the member's circumstances, and chooses the command that tests it.
 
+use api::action::{Action, ActionKind, Machine};
+use api::members::{CauseKind, Fault};
+use api::status::RefusalView;
 use config::builtin;
 use kernel::base::format::format_duration;
 use kernel::base::limits::REFUSED_WAIT_MS;
@@ -9,9 +12,6 @@ use kernel::observe::checks::secret::PLACEHOLDER;
 use kernel::{NodeId, State};
 
 use super::Subject;
-use crate::action::{Action, ActionKind, Machine};
-use crate::members::cause::{CauseKind, Fault};
-use crate::status::RefusalView;
 
 const REPAIR_LISTED: &str =
     "Repair the service. The supers check it in every round, and at once if an operator runs `pingward nodes check`.";

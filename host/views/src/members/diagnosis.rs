@@ -9,18 +9,20 @@ mod cure;
 mod fault;
 mod summary;
 
+use api::action::Action;
+use api::checks::MemberChecks;
+use api::members::{Cause, Fault, NodeState};
 use kernel::model::members::{Member, Outage};
 use kernel::model::standing::Grounds;
 use kernel::{NodeId, State};
 use wire::bulletin::Refusal;
 
-use super::cause::Fault;
-use super::{Cause, NodeObservation, NodeState};
-use crate::action::Action;
-use crate::checks::MemberChecks;
+use super::NodeObservation;
+use crate::node_state;
 
-pub(super) use self::cure::is_catching_up;
-pub use self::cure::shares_silence;
+pub(crate) use cure::is_catching_up;
+pub use cure::shares_silence;
+pub(crate) use fault::cause_of_return;
 
 /// What a super knows of a member besides the cluster's state. Each part only makes a diagnosis more exact.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,7 +76,7 @@ impl Diagnosis {
     /// Diagnoses a member. This reads no history.
     pub fn of(node: &NodeId, member: &Member, evidence: Evidence<'_>, cluster: &State) -> Self {
         let subject = Subject { node, member, evidence, cluster };
-        let state = NodeState::of(node, member, cluster);
+        let state = node_state(node, member, cluster);
         let since_ms = subject.since_ms(state);
         let is_expected_to_serve = subject.is_expected_to_serve();
 
@@ -125,7 +127,7 @@ impl Subject<'_> {
     }
 
     fn cause(&self) -> Option<Cause> {
-        Cause::of_return(self.member, self.cluster).or_else(|| self.fault().map(|fault| self.describe(&fault)))
+        cause_of_return(self.member, self.cluster).or_else(|| self.fault().map(|fault| self.describe(&fault)))
     }
 
     fn describe(&self, fault: &Fault) -> Cause {

@@ -1,14 +1,13 @@
 //! Says why a member has its state, and since when.
 
+use api::checks::MemberChecks;
+use api::members::{Cause, CauseKind, NodeState};
+use api::text::after_standing;
 use kernel::Standing;
 use kernel::model::members::{KeyStatus, OutageCause, QueueState};
 use kernel::model::rounds::Observation;
 
 use super::Subject;
-use crate::checks::MemberChecks;
-use crate::members::cause::{Cause, CauseKind};
-use crate::members::state::NodeState;
-use crate::text::after_standing;
 
 impl Subject<'_> {
     /// The words that follow the node's name; `None` if it is up. `cause` is the reason why it does not serve.

@@ -1,27 +1,25 @@
 //! Finds what keeps a member from serving.
 
+use api::members::{Cause, CauseKind, Fault, Step};
+use kernel::base::format::format_utc;
 use kernel::model::members::{Member, QueueState};
 use kernel::model::rounds::{Observation, RoundFacts};
 use kernel::{Standing, State};
 
 use super::Subject;
-use crate::members::cause::{Cause, CauseKind, Fault, Step};
-use crate::text::format_utc;
 
-impl Cause {
-    /// Why a follower that has come back during its ban does not serve yet; `None` for all other members.
-    pub(crate) fn of_return(member: &Member, state: &State) -> Option<Self> {
-        if !state.runs_again(member) {
-            return None;
-        }
-
-        let cause = Self::new(CauseKind::RunsAgain, None);
-        let text = match member.imposed_ban(state.rounds.settled).filter(|ban| !ban.is_over) {
-            Some(ban) => format!("{}, and is banned until {}", cause.text, format_utc(state.round_end_ms(ban.until))),
-            None => format!("{}, and is about to return from its ban", cause.text),
-        };
-        Some(Self { text, ..cause })
+/// Why a follower that has come back during its ban does not serve yet; `None` for all other members.
+pub(crate) fn cause_of_return(member: &Member, state: &State) -> Option<Cause> {
+    if !state.runs_again(member) {
+        return None;
     }
+
+    let cause = Cause::new(CauseKind::RunsAgain, None);
+    let text = match member.imposed_ban(state.rounds.settled).filter(|ban| !ban.is_over) {
+        Some(ban) => format!("{}, and is banned until {}", cause.text, format_utc(state.round_end_ms(ban.until))),
+        None => format!("{}, and is about to return from its ban", cause.text),
+    };
+    Some(Cause { text, ..cause })
 }
 
 impl Subject<'_> {
