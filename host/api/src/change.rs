@@ -1,4 +1,7 @@
-//! The answers to an operator's changes, as JSON.
+//! The bodies and answers that several changes by operators share.
+//!
+//! Nodes reject unknown fields in any body. A client therefore leaves out a field that the previous release lacks, unless
+//! it is needed.
 
 use std::borrow::Cow;
 

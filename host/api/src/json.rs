@@ -1,8 +1,4 @@
-//! The JSON of the API, converted from types of the kernel.
-//!
-//! Unknown values are `null`, never 0. Examples are a presence or a round trip that was not observed, and an address
-//! that the client may not see. Times are whole ms since 1970, points are whole numbers, nodes and wallets are 64 hex
-//! digits.
+//! Writes answers as JSON, and has the small conversions that many of them need.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

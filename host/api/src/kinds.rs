@@ -1,5 +1,6 @@
 //! The values of fields that name a kind or a state, where the kernel has no enum for them.
 
+use kernel::model::records::Verdict;
 use kernel::model::rounds::{Condition, Observation, RoundFacts};
 use kernel::named_enum;
 
@@ -14,6 +15,34 @@ named_enum! {
         Planned = "planned",
         Active = "active",
         Over = "over",
+    }
+}
+
+named_enum! {
+    /// The `kind` of a change that a sync makes to the values of a label.
+    #[derive(PartialOrd, Ord)]
+    pub enum LabelEffect {
+        Removed = "removed",
+        Replaced = "replaced",
+    }
+}
+
+named_enum! {
+    /// The `state` of a record.
+    pub enum RecordState {
+        Ordered = "ordered",
+        Signed = "signed",
+        Refused = "refused",
+    }
+}
+
+impl RecordState {
+    /// The state of a sealed record.
+    pub const fn of(verdict: &Verdict) -> Self {
+        match verdict {
+            Verdict::Signed => Self::Signed,
+            Verdict::Refused(_) => Self::Refused,
+        }
     }
 }
 

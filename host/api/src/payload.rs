@@ -1,4 +1,4 @@
-//! The payloads that the owner of a key signs, and sends in an [`Envelope`](crate::envelope::Envelope).
+//! The payloads that the owner of a key signs, and sends in an [`Envelope`].
 //!
 //! Clients write these types. Only [`kernel::signed_requests`](kernel::model::access::signed) decides what a payload means, because every replica must agree.
 
@@ -8,9 +8,17 @@ use axum::http::Method;
 use config::json_input::parse_object;
 use kernel::base::envelope;
 use kernel::base::limits::APPROVERS;
+use kernel::model::policies::Slot;
+use kernel::{Digest, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
+
+use crate::envelope::Envelope;
+use crate::op;
+use crate::operation::{Call, Operation as _};
+use crate::typed::Typed;
 
 /// A type of signed payload, and the route that accepts it.
 #[derive(Clone, Debug)]
@@ -31,11 +39,16 @@ impl PayloadKind {
     /// A record. It is not in [`Self::ALL`], because its payload is not JSON and no super accepts it.
     pub const RECORD: Self = Self {
         payload_type: envelope::RECORD_TYPE,
-        method: Method::POST,
-        path: "/v1/records",
+        method: op::SubmitRecord::METHOD,
+        path: op::SubmitRecord::PATH,
         signatures: 1..=1,
         describe_error: |bytes| crate::header::split(bytes).err().map(|error| error.to_string()),
     };
+
+    /// The call that submits an envelope of this kind. The answer depends on the kind.
+    pub fn call(&self) -> Call<Envelope, Value> {
+        Call::unchecked(self.method.clone(), self.path)
+    }
 
     /// The kind with this `payloadType`.
     pub fn find(payload_type: &str) -> Option<Self> {
@@ -50,12 +63,12 @@ pub trait Payload: Serialize + DeserializeOwned {
 }
 
 macro_rules! payloads {
-    ($($payload:ident $payload_type:ident $method:ident $path:literal $signatures:expr;)*) => {
+    ($($payload:ident $payload_type:ident $operation:ident $signatures:expr;)*) => {
         $(impl Payload for $payload {
             const KIND: PayloadKind = PayloadKind {
                 payload_type: envelope::$payload_type,
-                method: Method::$method,
-                path: $path,
+                method: op::$operation::METHOD,
+                path: op::$operation::PATH,
                 signatures: $signatures,
                 describe_error: |bytes| parse_object::<Self>(bytes).err().map(|error| error.to_string()),
             };
@@ -63,24 +76,24 @@ macro_rules! payloads {
 
         impl PayloadKind {
             /// All kinds whose payload is JSON.
-            pub const ALL: [Self; [$($path),*].len()] = [$($payload::KIND),*];
+            pub const ALL: [Self; [$(envelope::$payload_type),*].len()] = [$($payload::KIND),*];
         }
     };
 }
 
 payloads! {
-    ClaimPayload CLAIM_TYPE POST "/v1/claims" 1..=1;
-    TransferPayload TRANSFER_TYPE POST "/v1/transfers" 1..=1;
-    MaintenancePayload MAINTENANCE_TYPE POST "/v1/maintenance" 1..=1;
-    MaintenanceEndPayload MAINTENANCE_END_TYPE POST "/v1/maintenance/end" 1..=1;
-    ObjectionPayload OBJECTION_TYPE POST "/v1/objections" 1..=1;
-    RetirementPayload RETIREMENT_TYPE POST "/v1/retirements" 1..=1;
-    OwnerPayload OWNER_TYPE POST "/v1/owners" 2..=2;
-    KeyReplacementPayload KEY_REPLACEMENT_TYPE POST "/v1/key-replacements" 2..=2;
-    PayoutAddressPayload PAYOUT_ADDRESS_TYPE POST "/v1/payout-addresses" 1..=1;
-    ApprovalPayload APPROVAL_TYPE POST "/v1/approvals" 1..=APPROVERS;
-    ChangeApprovalPayload CHANGE_APPROVAL_TYPE POST "/v1/change-approvals" 1..=APPROVERS;
-    ApproversPayload APPROVERS_TYPE PUT "/v1/approvers" 1..=APPROVERS;
+    ClaimPayload CLAIM_TYPE Claim 1..=1;
+    TransferPayload TRANSFER_TYPE Transfer 1..=1;
+    MaintenancePayload MAINTENANCE_TYPE DeclareMaintenance 1..=1;
+    MaintenanceEndPayload MAINTENANCE_END_TYPE EndMaintenance 1..=1;
+    ObjectionPayload OBJECTION_TYPE SubmitObjection 1..=1;
+    RetirementPayload RETIREMENT_TYPE Retire 1..=1;
+    OwnerPayload OWNER_TYPE SetOwner 2..=2;
+    KeyReplacementPayload KEY_REPLACEMENT_TYPE ReplaceKey 2..=2;
+    PayoutAddressPayload PAYOUT_ADDRESS_TYPE SetPayoutAddress 1..=1;
+    ApprovalPayload APPROVAL_TYPE ApprovePolicy 1..=APPROVERS;
+    ChangeApprovalPayload CHANGE_APPROVAL_TYPE ApproveChange 1..=APPROVERS;
+    ApproversPayload APPROVERS_TYPE SetApprovers 1..=APPROVERS;
 }
 
 /// The payload of a claim, type `application/vnd.pingward.claim+json`.
@@ -95,12 +108,14 @@ pub struct ClaimPayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Number of points, at least 1, or `"all"` for all earned points. `"all"` is never an over-claim.
     pub amount: ClaimAmount,
     /// The wallet to credit, 64 hex digits; the default is the signer's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub to: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub to: Option<Typed<NodeId>>,
 }
 
 /// The amount of a claim.
@@ -132,7 +147,8 @@ pub struct TransferPayload {
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
     /// The wallet to credit, 64 hex digits.
-    pub to: String,
+    #[schema(value_type = String)]
+    pub to: Typed<NodeId>,
     /// Points to debit from the signer's wallet, at least 1.
     pub amount: u64,
 }
@@ -150,7 +166,8 @@ pub struct MaintenancePayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Start of the window, ms since 1970; from one round to 90 days ahead. The default is one round ahead.
     pub start_ms: Option<u64>,
     /// End of the window, ms since 1970; only with `start_ms`.
@@ -172,7 +189,8 @@ pub struct MaintenanceEndPayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Start of the window to end, ms since 1970. The default is the first window that is not over.
     pub start_ms: Option<u64>,
 }
@@ -190,7 +208,8 @@ pub struct ObjectionPayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Why the decision is wrong: one public line of at most 1,000 characters.
     pub reason: String,
 }
@@ -208,7 +227,8 @@ pub struct RetirementPayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Why the node is retired: one public line of at most 200 characters.
     #[serde(default)]
     pub reason: String,
@@ -228,9 +248,11 @@ pub struct OwnerPayload {
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
     /// The node, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Public key of the new owner, 64 hex digits.
-    pub owner: String,
+    #[schema(value_type = String)]
+    pub owner: Typed<NodeId>,
 }
 
 /// The payload that replaces a node's key, type `application/vnd.pingward.key-replacement+json`.
@@ -246,9 +268,11 @@ pub struct KeyReplacementPayload {
     /// Time of expiry, ms since 1970; at most 24 hours ahead.
     pub expires_ms: u64,
     /// The node's current key, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its new key, 64 hex digits.
-    pub new_key: String,
+    #[schema(value_type = String)]
+    pub new_key: Typed<NodeId>,
 }
 
 /// The payload that sets the address to which a node's points are paid out, type
@@ -267,7 +291,8 @@ pub struct PayoutAddressPayload {
     pub expires_ms: u64,
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// One line of at most 256 bytes; `null` clears the address. The checksum of an Ethereum address is tested.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required = true)]
@@ -283,9 +308,11 @@ pub struct ApprovalPayload {
     /// Latest time to submit it, ms since 1970; at most 7 days ahead. A submitted approval does not expire.
     pub expires_ms: u64,
     /// `reward`, `ban`, `signing` or `check`.
-    pub slot: String,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// The `digest` of the staged policy, which covers its component and its config.
-    pub policy: String,
+    #[schema(value_type = String)]
+    pub policy: Typed<Digest>,
 }
 
 /// The payload that approves a request, type `application/vnd.pingward.change-approval+json`. Each of its signers approves.
@@ -330,5 +357,6 @@ pub struct ApproverKey {
     /// Name of the key's holder: at most 32 characters of a-z, 0-9 and `-`.
     pub name: String,
     /// Public key, 64 hex digits.
-    pub key: String,
+    #[schema(value_type = String)]
+    pub key: Typed<NodeId>,
 }

@@ -1,4 +1,4 @@
-//! Keys, digests and kinds in answers. JSON has them as text, which another release may have written.
+//! Keys, digests and kinds in requests and answers. JSON has them as text, which another release may have written.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -28,11 +28,19 @@ pub trait AsText: Copy + PartialEq {
     fn from_text(text: &str) -> Option<Self>;
 }
 
-/// A key, digest or kind in an answer.
+/// A key or digest. A request may give it as any text, such as a name or its first digits, and the node completes that.
+pub trait Identifier: AsText {}
+
+impl Identifier for NodeId {}
+impl Identifier for Digest {}
+
+/// A key, digest or kind in a request or an answer.
 ///
 /// A later release may send a kind that this one lacks, and that must not make the whole answer unreadable. Such a value
 /// is unknown: it equals no `T`, and keeps its text. Compare with a `T`, or match on [`Typed::known`]. The text, to which
 /// this dereferences, is for output, and needs the same care as any other text of an answer.
+///
+/// A kind is neither made from a literal text nor compared with one, so a misspelt kind does not compile.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Typed<T> {
     text: Cow<'static, str>,
@@ -40,6 +48,11 @@ pub struct Typed<T> {
 }
 
 impl<T: AsText> Typed<T> {
+    /// Reads a text that another program has written.
+    pub fn read(text: String) -> Self {
+        Self { value: T::from_text(&text), text: text.into() }
+    }
+
     /// The value; `None` if it is unknown to this release.
     pub const fn known(&self) -> Option<T> {
         self.value
@@ -80,15 +93,15 @@ impl<T: AsText> From<&T> for Typed<T> {
     }
 }
 
-impl<T: AsText> From<String> for Typed<T> {
+impl<T: Identifier> From<String> for Typed<T> {
     fn from(text: String) -> Self {
-        Self { value: T::from_text(&text), text: text.into() }
+        Self::read(text)
     }
 }
 
-impl<T: AsText> From<&str> for Typed<T> {
+impl<T: Identifier> From<&str> for Typed<T> {
     fn from(text: &str) -> Self {
-        Self::from(text.to_owned())
+        Self::read(text.to_owned())
     }
 }
 
@@ -101,18 +114,6 @@ impl<T> From<Typed<T>> for String {
 impl<T: AsText> PartialEq<T> for Typed<T> {
     fn eq(&self, other: &T) -> bool {
         self.value == Some(*other)
-    }
-}
-
-impl<T> PartialEq<&str> for Typed<T> {
-    fn eq(&self, other: &&str) -> bool {
-        self.text == *other
-    }
-}
-
-impl<T> PartialEq<String> for Typed<T> {
-    fn eq(&self, other: &String) -> bool {
-        self.text == *other
     }
 }
 
@@ -144,7 +145,7 @@ impl<T> Serialize for Typed<T> {
 
 impl<'de, T: AsText> Deserialize<'de> for Typed<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer).map(Self::from)
+        String::deserialize(deserializer).map(Self::read)
     }
 }
 
@@ -208,6 +209,7 @@ by_name! {
     config::Role,
     crate::kinds::AdviceCause,
     crate::kinds::ConcernKind,
+    crate::kinds::LabelEffect,
     crate::kinds::OwnerEventKind,
     crate::kinds::PayoutWarningCode,
     crate::kinds::Place,
@@ -215,7 +217,9 @@ by_name! {
     crate::kinds::Readiness,
     crate::kinds::RecentRound,
     crate::kinds::RecordEventKind,
+    crate::kinds::RecordState,
     crate::kinds::WindowStatus,
+    crate::status::ChangeKind,
     kernel::LineKind,
     kernel::PolicyEventKind,
     kernel::Standing,

@@ -3,6 +3,7 @@
 mod rejoin;
 
 use api::group::{AddBody, MemberChanged, RemoveBody};
+use api::op;
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
@@ -11,8 +12,6 @@ use commands::options::resolve;
 use commands::options::source::ReadLevel;
 use commands::options::values::{KeyedAddress, parse_keyed_address, reason};
 use commands::text::{Columns, field, short};
-use http::Method;
-use serde_json::json;
 
 use self::rejoin::Rejoin;
 use crate::restore::Restore;
@@ -22,8 +21,6 @@ use crate::settings::ShowSettings;
 use crate::settings::page::Page;
 use crate::settings::set::Set;
 use crate::time::Time;
-
-const MEMBERS: &str = "/v1/cluster/members";
 
 /// Manage the supers, the settings, the first page and backups
 #[derive(Debug, Subcommand)]
@@ -81,7 +78,7 @@ pub struct Members {
 impl Members {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?.with_read_level(self.read.map(ReadLevel::name));
-        let answer = api.get_even_without_leader(MEMBERS).await?;
+        let answer = api.get_even_without_leader(op::Supers).await?;
         self.connection.output.show(&answer, members_text)
     }
 }
@@ -143,7 +140,7 @@ pub struct Add {
 impl Add {
     async fn run(self) -> Result<(), Failure> {
         let KeyedAddress { key, address } = &self.node;
-        let body = AddBody { node: key.to_string(), address: address.clone() };
+        let body = AddBody { node: key.into(), address: address.clone() };
         let message = |answer: &MemberChanged| {
             let replica = field(&answer.replica);
             format!(
@@ -151,7 +148,7 @@ impl Add {
                  {key}`"
             )
         };
-        self.connection.send_change(&self.connection.operator_api()?, (Method::POST, MEMBERS), &body, message).await
+        self.connection.send_change(&self.connection.operator_api()?, op::AddSuper, &body, message).await
     }
 }
 
@@ -176,8 +173,8 @@ impl Promote {
         let message = |answer: &MemberChanged| {
             format!("promoted {node}: replica {} votes{}", field(&answer.replica), tolerance(answer))
         };
-        let route = format!("{MEMBERS}/{node}/promote");
-        self.connection.send_change(&api, (Method::POST, &route), &json!({}), message).await
+        let call = op::PromoteSuper(node);
+        self.connection.send_change(&api, call, &(), message).await
     }
 }
 
@@ -225,7 +222,7 @@ impl Remove {
         let message =
             |answer: &MemberChanged| format!("removed {node}, replica {}{}", field(&answer.replica), tolerance(answer));
         let body = RemoveBody { reason: self.reason.unwrap_or_default() };
-        self.connection.send_change(&api, (Method::DELETE, &format!("{MEMBERS}/{node}")), &body, message).await
+        self.connection.send_change(&api, op::RemoveSuper(node), &body, message).await
     }
 }
 

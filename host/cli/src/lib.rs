@@ -1,8 +1,8 @@
 //! The program `pingward`, which runs every role. The binary, the end-to-end tests and the benchmarks start it with
 //! [`main`].
 //!
-//! This crate has the demo, and the commands for operators and for authors of policies. The commands that the owner of
-//! a follower also needs, and the client for the REST API, are in the crate `pingward-commands`.
+//! `program.rs` lists all commands. This crate has the demo, and by subject the commands for operators and for authors of
+//! policies. Those that the owner of a follower also needs, and the client for the REST API, are in the crate `commands`.
 #![deny(unsafe_code)]
 
 mod access;
@@ -27,4 +27,4 @@ mod time;
 
 pub use crate::allocator::return_free_pages_soon;
 pub use crate::program::{definition, main};
-pub use ::commands::{client, failure, text};
+pub use commands::{client, failure, text};

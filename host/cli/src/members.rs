@@ -1,4 +1,4 @@
-//! `nodes`: adds the subcommands of operators to those that both programs have, which are in `commands::read::nodes`.
+//! `nodes`: adds the subcommands of operators to those that both programs have, which are in `commands::members::nodes`.
 
 mod cut_off;
 pub mod explain;

@@ -1,4 +1,4 @@
-//! The `pingward policy` commands. Commands for authors are in `author`, commands for operators here and in the
+//! The `pingward policy` commands. Commands for authors are in [`author`], commands for operators here and in the
 //! submodules.
 
 mod activate;
@@ -18,6 +18,7 @@ mod upload;
 use api::change::{EffectiveFrom, Reason};
 use api::kinds::PolicyState;
 use api::members::{HeldMember, MemberSummary};
+use api::op;
 use api::policies::{PoliciesView, PolicyView, SlotView};
 use api::problem::Code;
 use clap::{Args, Subcommand};
@@ -28,10 +29,8 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
 use commands::text::{Columns, NONE, capture_hint, field, pluralize, short, time};
-use http::Method;
 use kernel::RoundId;
 use kernel::model::policies::Slot;
-use serde::de::IgnoredAny;
 use serde_json::json;
 
 use self::activate::{Activate, handover_text};
@@ -117,7 +116,7 @@ pub struct List {
 
 impl List {
     async fn run(self) -> Result<(), Failure> {
-        let answer = self.source.api()?.get("/v1/policies").await?;
+        let answer = self.source.api()?.get(op::Policies).await?;
         self.source.output().show(&answer, list_text)
     }
 }
@@ -241,10 +240,10 @@ pub struct AcceptPolicy {
 impl AcceptPolicy {
     pub async fn run(self) -> Result<(), Failure> {
         let api = if self.dry_run { self.connection.api()? } else { self.connection.operator_api()? };
-        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let policies: PoliciesView = api.read(op::Policies).await?;
         let was_held = policies.slots.get(self.slot).held;
 
-        let MemberSummary { mut held, held_total, .. } = api.read("/v1/followers/summary").await?;
+        let MemberSummary { mut held, held_total, .. } = api.read(op::MemberSummary).await?;
         held.retain(|_| was_held);
         let total = if was_held { held_total } else { 0 };
         if self.dry_run {
@@ -267,9 +266,9 @@ impl AcceptPolicy {
                   earlier ones no longer use the guardrails' limit"
                 .to_owned(),
         };
-        let route = format!("/v1/policies/{}/accept", self.slot);
+        let call = op::AcceptPolicy(self.slot);
         let body = Reason { reason: self.reason };
-        self.connection.send_change(&api, (Method::POST, &route), &body, |_: &IgnoredAny| message.clone()).await
+        self.connection.send_change(&api, call, &body, |_| message.clone()).await
     }
 }
 
@@ -314,10 +313,10 @@ pub struct Rollback {
 impl Rollback {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
-        let route = format!("/v1/policies/{}/rollback", self.slot);
+        let call = op::Rollback(self.slot);
         let api = self.connection.operator_api()?;
 
-        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let policies: PoliciesView = api.read(op::Policies).await?;
         let before = policies.slots.get(self.slot);
         // No policy goes live through a cancellation, or through a repeat of a rollback that is scheduled.
         if let Some(previous) = before.rollback_target()
@@ -332,7 +331,7 @@ impl Rollback {
         }
 
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
-        let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
+        let sent = self.connection.send_change(&api, call, &body, message).await;
         sent.map_err(|failure| match &before.previous {
             Some(previous) if failure.has_code(Code::NotApproved) => {
                 let message = format!("cannot return to {}: {}", field(&previous.name), failure.message);
@@ -400,6 +399,7 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
 #[cfg(test)]
 mod tests {
     use api::policies::{FailureView, HandoverView, ScheduledView, SlotFault};
+    use kernel::model::policies::FaultKind;
     use serde_json::json;
 
     use super::*;
@@ -481,7 +481,7 @@ ban: staged policy cc: approved by alice, bob
             name: Some("loop".into()),
             round: 8,
             time_ms: 0,
-            kind: Some("fuel".into()),
+            kind: Some(FaultKind::Fuel.into()),
             message: Some("it never ends".into()),
             replaced: true,
             faulty_rounds: None,
@@ -520,7 +520,7 @@ ban: staged policy cc: approved by alice, bob
                 emergency: false,
                 cancellable: true,
             }),
-            faults: vec![SlotFault { round: 8, kind: Some("trap".into()), message: Some("it fell".into()) }],
+            faults: vec![SlotFault { round: 8, kind: Some(FaultKind::Trap.into()), message: Some("it fell".into()) }],
             faults_total: 2,
             held: true,
             ..SlotView::default()

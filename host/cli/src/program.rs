@@ -1,5 +1,4 @@
-//! The list of `pingward`'s commands. The subfolders have those that only this program offers, by kind of user. Paths
-//! that start with `commands::` lead to the crate `pingward-commands`, which has the others.
+//! The list of `pingward`'s commands.
 
 #[cfg(test)]
 mod table_tests;

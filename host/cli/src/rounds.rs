@@ -2,6 +2,7 @@
 
 use api::change::Reason;
 use api::checks::RoundChecks;
+use api::op;
 use api::rounds::{Accepted, RoundView};
 use clap::{Args, Subcommand};
 use commands::client::pages::List;
@@ -11,7 +12,6 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pairs, pluralize, short, time};
-use http::Method;
 
 pub mod audit;
 
@@ -39,10 +39,10 @@ impl Rounds {
     pub async fn run(self) -> Result<(), Failure> {
         match (self.change, self.round) {
             (Some(RoundsChange::Accept(accept)), _) => accept.run().await,
-            (None, Some(round)) => self.source.show(&format!("/v1/rounds/{round}"), round_text).await,
+            (None, Some(round)) => self.source.show(op::Round(round), round_text).await,
             (None, None) => {
                 let api = self.source.api()?;
-                let listing = Listing::new(List::new(&api, "/v1/rounds", "rounds"), self.source.output());
+                let listing = Listing::new(List::new(&api, op::Rounds, "rounds"), self.source.output());
                 self.page.show(listing.terminal_rows(20), rounds_text).await.map(drop)
             }
         }
@@ -165,9 +165,7 @@ impl AcceptRound {
             let up = pluralize(&answer.up, "node", "nodes");
             format!("accepted: the new baseline is the {up} that served in round {}", field(&answer.round))
         };
-        self.connection
-            .send_change(&self.connection.operator_api()?, (Method::POST, "/v1/rounds/accept"), &body, message)
-            .await
+        self.connection.send_change(&self.connection.operator_api()?, op::AcceptRound, &body, message).await
     }
 }
 

@@ -1,5 +1,6 @@
 //! `pingward cluster settings`: shows the settings that the cluster uses.
 
+use api::op;
 use api::settings::SettingsView;
 use clap::Args;
 use commands::client::decode;
@@ -39,7 +40,7 @@ impl ShowSettings {
     pub async fn run(self) -> Result<(), Failure> {
         // In a super's folder, this shows the cluster that `cluster set` changes.
         let api = self.source.api()?;
-        let mut answer = api.get("/v1/settings").await?;
+        let mut answer = api.get(op::Settings).await?;
 
         let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
         let usual = Settings::of_new_cluster();

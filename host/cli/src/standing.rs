@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::change::Changed;
+use api::op;
 use api::standing::{BanBody, BanView, Banned, LiftBody};
 use api::units::Unit;
 use clap::{Args, Subcommand};
@@ -15,7 +16,6 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::options::values::reason;
 use commands::text::{Columns, duration_text, field, name_or_key, note, pluralize, short, time};
-use http::Method;
 use kernel::{Digest, IdPrefix};
 use serde_json::Value;
 
@@ -53,7 +53,7 @@ impl Bans {
             Some(BansChange::Lift(lift)) => Box::pin(lift.run()).await,
             None => {
                 let api = self.source.api()?;
-                let listing = Listing::new(List::new(&api, "/v1/bans", "bans"), self.source.output());
+                let listing = Listing::new(List::new(&api, op::Bans, "bans"), self.source.output());
 
                 let mut notes = Vec::new();
                 let shown = self.page.show(listing, |answer: &api::standing::Bans| {
@@ -157,9 +157,8 @@ impl BanAdd {
 
         let dry_run = self.selection.dry_run;
         let body = BanBody { node, nodes, rounds, reason: self.reason, dry_run };
-        let route = (Method::POST, "/v1/bans");
         let sent =
-            self.connection.send_change(&api, route, &body, |answer: &Banned| banned_text(answer, &self.selection));
+            self.connection.send_change(&api, op::Ban, &body, |answer: &Banned| banned_text(answer, &self.selection));
         let Err(failure) = sent.await else { return Ok(()) };
 
         let Some(longest_rounds) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
@@ -228,9 +227,17 @@ impl BanLift {
         };
 
         let dry_run = self.selection.dry_run;
-        let body = LiftBody { node: keys.node, nodes: keys.nodes, policy, since, reason: self.reason, dry_run };
-        let route = (Method::POST, "/v1/bans/lift");
-        self.connection.send_change(&api, route, &body, |answer: &Changed| lifted_text(answer, since, dry_run)).await
+        let body = LiftBody {
+            node: keys.node,
+            nodes: keys.nodes,
+            policy: policy.map(Into::into),
+            since,
+            reason: self.reason,
+            dry_run,
+        };
+        self.connection
+            .send_change(&api, op::LiftBans, &body, |answer: &Changed| lifted_text(answer, since, dry_run))
+            .await
     }
 }
 
@@ -258,7 +265,7 @@ async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> 
     }
 
     let matches = match IdPrefix::parse(text) {
-        Some(prefix) => policies_of_bans(&api.read("/v1/bans?limit=1000").await?, &prefix),
+        Some(prefix) => policies_of_bans(&api.read(op::Bans.with("limit=1000")).await?, &prefix),
         None => BTreeSet::new(),
     };
 

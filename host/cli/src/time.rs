@@ -1,13 +1,13 @@
 //! `pingward cluster time`: corrections of the cluster's time.
 
 use api::change::{Changed, Reason};
+use api::op;
 use api::time::{RewindBody, Rewound};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, time_ms};
 use commands::text::duration_text;
-use http::Method;
 
 /// Take the cluster's time back, or confirm it after a jump
 #[derive(Debug, Args)]
@@ -55,23 +55,14 @@ impl Time {
             Change::Rewind { time, reason, connection } => {
                 let body = RewindBody { time_ms: time, reason };
                 let message = |answer: &Rewound| format!("rewound the time by {}", duration_text(answer.rewound_ms));
-                connection
-                    .send_change(&connection.operator_api()?, (Method::POST, "/v1/cluster/time/rewind"), &body, message)
-                    .await
+                connection.send_change(&connection.operator_api()?, op::RewindTime, &body, message).await
             }
             Change::Confirm { reason, connection } => {
                 let body = Reason { reason };
                 let message = |answer: &Changed| {
                     String::from(if answer.changed == 0 { "no jump is unconfirmed" } else { "confirmed the time" })
                 };
-                connection
-                    .send_change(
-                        &connection.operator_api()?,
-                        (Method::POST, "/v1/cluster/time/confirm"),
-                        &body,
-                        message,
-                    )
-                    .await
+                connection.send_change(&connection.operator_api()?, op::ConfirmTime, &body, message).await
             }
         }
     }

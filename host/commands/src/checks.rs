@@ -89,6 +89,7 @@ pub(super) fn cluster_rows(checks: &ChecksStatus) -> Rows {
 mod tests {
     use api::checks::{CheckView, RoundChecks};
     use api::members::NodeView;
+    use kernel::model::checks::{CheckMode, CheckOutcome};
 
     use super::*;
     use crate::text::pairs;
@@ -100,7 +101,7 @@ mod tests {
 
         let result = |observer: &str, text: &str| CheckView {
             observer: observer.into(),
-            outcome: "failed".into(),
+            outcome: CheckOutcome::Failed.into(),
             text: Some(text.into()),
             ..CheckView::default()
         };
@@ -110,8 +111,8 @@ mod tests {
             checks: Some(MemberChecks {
                 round: 7,
                 spot_ms: None,
-                mode: "enforce".into(),
-                outcome: "failed".into(),
+                mode: CheckMode::Enforce.into(),
+                outcome: CheckOutcome::Failed.into(),
                 excused: None,
                 supers,
             }),
@@ -133,9 +134,9 @@ checks       failed in round 7, enforced
     #[test]
     fn a_pool_that_is_larger_than_the_passes_of_the_last_round_says_why() {
         let text = |passed| {
-            let last = Some(RoundChecks { mode: "observe".into(), passed, failed: 2, unknown: 0 });
+            let last = Some(RoundChecks { mode: CheckMode::Observe.into(), passed, failed: 2, unknown: 0 });
             let policy_name = Some("check-http".into());
-            pairs(&cluster_rows(&ChecksStatus { mode: "observe".into(), policy_name, last, pool: 1 }))
+            pairs(&cluster_rows(&ChecksStatus { mode: CheckMode::Observe.into(), policy_name, last, pool: 1 }))
         };
 
         check(

@@ -21,6 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::json::to_json;
+use api::operation::{Call, Read};
+use api::policies::{StageBody, StagedView};
 use api::problem::Code;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
@@ -78,6 +80,9 @@ struct Answered {
 
 /// An answer with its `ETag`, if it has one.
 pub type TaggedAnswer = (Value, Option<String>);
+
+/// A call of [`api::op::Stage`].
+pub type StageCall = Call<StageBody, StagedView>;
 
 /// A client for one node's API.
 #[derive(Clone, Debug)]
@@ -224,49 +229,60 @@ impl ApiClient {
         }
     }
 
-    /// Reads a route, and converts the answer to its type of the API.
-    pub async fn read<T: DeserializeOwned>(&self, route: &str) -> Result<T, Failure> {
-        decode(&self.get(route).await?).map_err(|failure| failure.at(self.location(&Method::GET, route)))
+    /// Reads the answer to a call.
+    pub async fn read<A: DeserializeOwned>(&self, call: impl Into<Read<A>>) -> Result<A, Failure> {
+        self.read_part(call.into()).await
     }
 
-    /// Like [`Self::read`]; `None` if the node refuses the read, for example because it hides it from this client.
-    pub async fn read_if_offered<T: DeserializeOwned>(&self, route: &str) -> Result<Option<T>, Failure> {
-        match self.read(route).await {
+    /// Like [`Self::read`], into a type that has only some fields of the answer.
+    pub async fn read_part<Part: DeserializeOwned, A>(&self, call: impl Into<Read<A>>) -> Result<Part, Failure> {
+        let call = call.into();
+        let answer = self.get_route(call.route()).await?;
+        decode(&answer).map_err(|failure| failure.at(self.location(&Method::GET, call.route())))
+    }
+
+    /// Like [`Self::read_part`]; `None` if the node refuses the read, for example because it hides it from this client.
+    pub async fn read_if_offered<Part: DeserializeOwned, A>(
+        &self,
+        call: impl Into<Read<A>>,
+    ) -> Result<Option<Part>, Failure> {
+        match self.read_part(call).await {
             Err(failure) if failure.is_refusal() => Ok(None),
             answer => answer.map(Some),
         }
     }
 
-    /// Reads a route. The answer is what the node sent, including fields that this release does not know.
-    pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
-        Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
+    /// Reads the answer as the node sent it, including fields that this release does not know.
+    pub fn get<A>(&self, call: impl Into<Read<A>>) -> BoxFuture<'_, Result<Value, Failure>> {
+        self.get_route(call.into().route())
     }
 
-    /// Like [`Self::get`], with a further `parameter`.
-    pub async fn get_with(&self, route: &str, parameter: &str) -> Result<Value, Failure> {
-        self.get(&with_parameter(route, parameter)).await
+    fn get_route(&self, route: &str) -> BoxFuture<'_, Result<Value, Failure>> {
+        let route = self.with_level(route);
+        Box::pin(async move { self.request_json(Method::GET, &route, None, RESPONSE_TIMEOUT).await })
     }
 
     /// Like [`Self::get`], for commands that alerts name. Without a leader and a read level, it reads the super's own
     /// state, and says so.
-    pub async fn get_even_without_leader(&self, route: &str) -> Result<Value, Failure> {
-        match self.get(route).await {
+    pub async fn get_even_without_leader<A>(&self, call: impl Into<Read<A>>) -> Result<Value, Failure> {
+        let call = call.into();
+        match self.get(call.clone()).await {
             Err(failure) if failure.has_code(Code::NoLeader) && self.read_level.is_none() => {
                 note("the supers have no leader, so this is the state of one super, which may be old");
-                self.clone().with_read_level(Some("local")).get(route).await
+                self.get(call.with("read=local")).await
             }
             answer => answer,
         }
     }
 
     /// Like [`Self::get`], but returns `None` if the answer still has this `etag`.
-    pub fn get_if_changed<'a>(
+    pub fn get_if_changed<'a, A>(
         &'a self,
-        route: &'a str,
+        call: &Read<A>,
         etag: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Option<TaggedAnswer>, Failure>> {
+        let route = self.with_level(call.route());
         Box::pin(async move {
-            let route = self.with_level(route);
             let mut headers = vec![(ACCEPT, "application/json")];
             headers.extend(etag.map(|etag| (IF_NONE_MATCH, etag)));
 
@@ -288,54 +304,52 @@ impl ApiClient {
         self.read_level.map_or_else(|| route.into(), |read| with_parameter(route, &format!("read={read}")))
     }
 
-    /// Sends a change as JSON to a route. If the answer is lost, the request is repeated: the change is made once.
-    pub fn send<'a>(
-        &'a self,
-        method: Method,
-        route: &'a str,
-        body: &impl Serialize,
-    ) -> BoxFuture<'a, Result<Value, Failure>> {
-        self.send_json(method, route, to_json(body))
-    }
-
-    fn send_json<'a>(&'a self, method: Method, route: &'a str, body: Value) -> BoxFuture<'a, Result<Value, Failure>> {
-        Box::pin(async move { self.change(method, route, RequestBody::json(&body), RESPONSE_TIMEOUT).await })
+    /// Sends a change as JSON. If the answer is lost, the request is repeated: the change is made once.
+    pub fn send<B: Serialize, A>(
+        &self,
+        call: impl Into<Call<B, A>>,
+        body: &B,
+    ) -> BoxFuture<'_, Result<Value, Failure>> {
+        self.send_body(&call.into(), RequestBody::json(&to_json(body)), RESPONSE_TIMEOUT)
     }
 
     /// Like [`Self::send`], for an envelope that the cluster recognises by its sequence.
-    pub async fn send_without_key(&self, method: Method, route: &str, envelope: &Value) -> Result<Value, Failure> {
-        let body = RequestBody { omits_key: true, ..RequestBody::json(envelope) };
-        Box::pin(self.change(method, route, body, RESPONSE_TIMEOUT)).await
+    pub fn send_without_key<B: Serialize, A>(
+        &self,
+        call: &Call<B, A>,
+        envelope: &B,
+    ) -> BoxFuture<'_, Result<Value, Failure>> {
+        self.send_body(call, RequestBody { omits_key: true, ..RequestBody::json(&to_json(envelope)) }, RESPONSE_TIMEOUT)
+    }
+
+    /// Sends records as bytes, with a new idempotency key, or with one that the caller can use again.
+    pub fn send_bytes<B, A>(
+        &self,
+        call: impl Into<Call<B, A>>,
+        bytes: Vec<u8>,
+        key: Option<&str>,
+    ) -> BoxFuture<'_, Result<Value, Failure>> {
+        let idempotency_key = key.map(Into::into);
+        let body = RequestBody { idempotency_key, ..RequestBody::new("application/octet-stream", bytes) };
+        self.send_body(&call.into(), body, UPLOAD_TIMEOUT)
+    }
+
+    fn send_body<B, A>(
+        &self,
+        call: &Call<B, A>,
+        body: RequestBody,
+        time_limit: Duration,
+    ) -> BoxFuture<'_, Result<Value, Failure>> {
+        self.change(call.method(), call.route().to_owned(), body, time_limit)
     }
 
     /// Uploads a policy as a multipart form, and waits while the node compiles it. Each part is a name with its bytes.
     pub fn upload<'a>(
         &'a self,
-        route: &'a str,
+        call: &'a StageCall,
         parts: &'a [(&'a str, &'a [u8])],
     ) -> BoxFuture<'a, Result<Value, Failure>> {
-        Box::pin(async move {
-            let body = form(parts);
-            self.request_json(Method::POST, route, Some(body), STAGE_TIMEOUT).await
-        })
-    }
-
-    /// Sends bytes to a route, with an idempotency key that the caller can use again.
-    pub fn send_bytes<'a>(
-        &'a self,
-        route: &'a str,
-        bytes: Vec<u8>,
-        key: &str,
-    ) -> BoxFuture<'a, Result<Value, Failure>> {
-        let body =
-            RequestBody { idempotency_key: Some(key.into()), ..RequestBody::new("application/octet-stream", bytes) };
-        Box::pin(self.change(Method::POST, route, body, UPLOAD_TIMEOUT))
-    }
-
-    /// Sends bytes to a route.
-    pub(crate) async fn post_bytes(&self, route: &str, bytes: Vec<u8>) -> Result<Value, Failure> {
-        let body = RequestBody::new("application/octet-stream", bytes);
-        Box::pin(self.change(Method::POST, route, body, UPLOAD_TIMEOUT)).await
+        Box::pin(async move { self.request_json(call.method(), call.route(), Some(form(parts)), STAGE_TIMEOUT).await })
     }
 
     /// Sends a POST without a body, and never repeats it.
@@ -375,10 +389,11 @@ impl ApiClient {
     /// an earlier event, and takes precedence over a start in the route.
     pub(crate) fn stream<'a>(
         &'a self,
-        route: &'a str,
+        call: &'a Read<String>,
         after: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Download, Failure>> {
         Box::pin(async move {
+            let route = call.route();
             let location = self.location(&Method::GET, route);
             let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "text/event-stream", after)).await;
             let silent = |_| Err(Failure::new("no answer", "the node is overloaded or stopped: check its log"));
@@ -387,8 +402,8 @@ impl ApiClient {
     }
 
     /// Like [`Self::stream`], but the answer ends after the events that the node has stored.
-    pub(crate) async fn stored_events(&self, route: &str, after: Option<&str>) -> Result<Download, Failure> {
-        self.stream(&with_parameter(route, "follow=false"), after).await
+    pub(crate) async fn stored_events(&self, call: Read<String>, after: Option<&str>) -> Result<Download, Failure> {
+        self.stream(&call.with("follow=false"), after).await
     }
 
     /// Requests a route whose successful answer the caller reads as it arrives.
@@ -404,18 +419,26 @@ impl ApiClient {
         Err(failure.unwrap_or_else(|| Failure::plain(format!("unexpected status {status}"))))
     }
 
-    /// Downloads the bytes of a route and passes each chunk to `write_chunk`. Returns the number of bytes.
-    pub fn download<'a>(
+    /// Downloads the bytes of an answer, and passes each chunk to `write_chunk`. Returns the number of bytes.
+    pub fn download<'a, A>(
         &'a self,
-        route: &'a str,
+        call: impl Into<Read<A>>,
+        write_chunk: &'a mut dyn FnMut(&[u8]) -> Result<(), Failure>,
+    ) -> LocalBoxFuture<'a, Result<u64, Failure>> {
+        self.download_route(call.into().route().to_owned(), write_chunk)
+    }
+
+    fn download_route<'a>(
+        &'a self,
+        route: String,
         write_chunk: &'a mut dyn FnMut(&[u8]) -> Result<(), Failure>,
     ) -> LocalBoxFuture<'a, Result<u64, Failure>> {
         Box::pin(async move {
-            let location = self.location(&Method::GET, route);
+            let location = self.location(&Method::GET, &route);
             let stalled = |_| Failure::new("the download stalled", "the node is overloaded or stopped: check its log");
 
             let download = async {
-                let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "application/octet-stream", None));
+                let opened = timeout(RESPONSE_TIMEOUT, self.open(&route, "application/octet-stream", None));
                 let response = opened.await.map_err(stalled)??;
                 for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
                     note(&format!("note: {}", printable(text)));

@@ -1,16 +1,15 @@
 //! The commands that the programs `pingward` and `pingward-follower` share, and the parts that all commands use.
 //!
 //! A command is a struct that clap fills from the command line, with a method `run`. Its doc comments are its help.
-//! Most commands send a request with the [`client`], and print the answer as text or JSON. Results go to standard
-//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs.
+//! Most commands call an operation of [`api::op`] with the [`client`], and print the answer as text or JSON.
+//! Results go to standard output, notes and logs to standard error.
+//! To add a command, copy `members/retire.rs`, and list it in the programs.
 //!
 //! | module | contains |
 //! |---|---|
 //! | [`setup`] | `init`, `join`, `run`, `doctor` and other commands for a node on this machine |
-//! | [`owner`] | `claim`, `maintenance`, `object` and other commands for the owner of a follower |
-//! | [`signed`](crate::access::signed) | how every signed request is built and sent; `sign` and `submit` for those in files |
-//! | [`read`] | `status`, `nodes`, `explain` and `events` |
-//! | [`records`] | `record`, `statement`, `verify` and `validators` |
+//! | [`members`], [`points`], [`records`], [`restore`], [`status`] | the commands of these subjects |
+//! | [`access`] | how every signed request is built and sent; `sign` and `submit` for those in files |
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
 //! | [`help`], [`lists`] | the examples in the help, and the word `list` |
 //! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |

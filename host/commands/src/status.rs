@@ -4,6 +4,7 @@ pub mod events;
 mod network;
 pub mod notify;
 
+use api::op;
 use api::policies::{ComingRule, RulesView, SlotRules};
 use api::records::RecordFeeView;
 use api::status::{Alert, ClusterAlerts, GroupStatus, OwnStatus, Refusals, RefusedNode, tolerated_failures};
@@ -67,7 +68,7 @@ impl Status {
 
     async fn execute(self) -> Result<(), Failure> {
         let api = self.source.node_api()?;
-        let status = api.get("/v1/status").await?;
+        let status = api.get(op::Status).await?;
         let output = self.source.output;
         if output.output == Format::Table && knows_network(&decode(&status)?) {
             let Network { opening, pay } = Network::read(&api).await;

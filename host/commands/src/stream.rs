@@ -19,6 +19,9 @@ pub use reader::Event;
 pub(crate) use reader::EventReader;
 use tokio::time::{Instant, sleep_until};
 
+use api::op;
+use api::operation::{Operation as _, Read};
+
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::text::note;
@@ -46,12 +49,12 @@ pub struct LiveStream {
 }
 
 impl LiveStream {
-    /// Streams a route from the first node, and from the next one whenever a node cannot open it. `route` must have no
+    /// Streams events from the first node, and from the next one whenever a node cannot open it. `call` must have no
     /// parameter `follow`, and `apis` must not be empty.
-    pub fn new(apis: Vec<ApiClient>, route: String) -> Self {
+    pub fn new(apis: Vec<ApiClient>, call: Read<String>) -> Self {
         let nodes = apis.len();
         let delay = RetryDelay::new(MIN_WAIT, MAX_WAIT);
-        let state = State { apis: apis.into(), route, position: None, response: None, delay, retry_at: Instant::now() };
+        let state = State { apis: apis.into(), call, position: None, response: None, delay, retry_at: Instant::now() };
         let updates = unfold(state, |mut state| async move { Some((state.next().await, state)) });
         Self { updates: updates.boxed(), nodes }
     }
@@ -101,7 +104,7 @@ impl LiveStream {
 struct State {
     /// The first one is in use.
     apis: VecDeque<ApiClient>,
-    route: String,
+    call: Read<String>,
     /// The last id of the responses that have ended.
     position: Option<String>,
     response: Option<Response>,
@@ -141,14 +144,16 @@ impl State {
         let api = self.apis.front().expect("a stream has a node");
         let after = self.position.as_deref();
 
-        let (body, end, update) = match api.stream(&self.route, after).await {
+        let (body, end, update) = match api.stream(&self.call, after).await {
             Ok(body) => {
                 let opened = Update::Opened { address: api.address(), has_position: after.is_some() };
                 (body, Failure::plain("the node closed the stream"), Some(opened))
             }
             // The stored records need a stream too.
-            Err(failure) if failure.has_code(Code::TooManyStreams) && self.route.starts_with("/v1/events") => {
-                (api.stored_events(&self.route, after).await?, failure, None)
+            Err(failure)
+                if failure.has_code(Code::TooManyStreams) && self.call.route().starts_with(op::Events::PATH) =>
+            {
+                (api.stored_events(self.call.clone(), after).await?, failure, None)
             }
             Err(failure) => return Err(failure),
         };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::op;
 use config::Config;
 use futures_util::future::{join_all, select_ok};
 use net::joining::client::SetupClient;
@@ -60,7 +61,7 @@ async fn first_ready(urls: &[String]) -> Option<String> {
     if urls.is_empty() {
         return None;
     }
-    let probe = async |url: &String| ApiClient::url(url)?.get("/readyz").await.map(|_| url.clone());
+    let probe = async |url: &String| ApiClient::url(url)?.get(op::Readyz).await.map(|_| url.clone());
     let first = timeout(ANSWER_TIMEOUT, select_ok(urls.iter().map(|url| Box::pin(probe(url))))).await;
     first.ok()?.ok().map(|(url, _)| url)
 }

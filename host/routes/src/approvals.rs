@@ -5,11 +5,10 @@
 use api::action::ActionKind;
 use api::approvals::{ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved, SetApprovers};
 use api::change::Reason;
-use api::envelope::Envelope;
-use api::hint;
 use api::json::non_empty;
 use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload, Payload as _};
 use api::problem::{Code, Problem};
+use api::{hint, op};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::model::access::Proof;
@@ -19,6 +18,7 @@ use kernel::{Command, Digest, NodeId, Operation, Rejection, State as Cluster};
 use rest::access::Caller;
 use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery};
 use rest::parameters::envelope_body;
+use rest::{Route, Served as _};
 
 use crate::App;
 use crate::access::signed::{read_command, unexpected_command, verify};
@@ -28,11 +28,17 @@ use crate::path::PathParam;
 use crate::points::payouts::preview::Draft;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Returns the approvers, what they must sign, and the changes that wait for them.
-///
-/// In a private network, an approver's key may read this too.
-#[utoipa::path(get, path = "/v1/approvers", tag = "read", params(ReadQuery),
-    responses((status = 200, body = ApproversView)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Approvers::route(approvers).query::<ReadQuery>(),
+        op::SetApprovers::route(set_approvers),
+        op::ResetApprovers::route(reset_approvers),
+        op::ChangeRequest::route(change_request).query::<ReadQuery>(),
+        op::ApprovePolicy::route(approve),
+        op::ApproveChange::route(approve_change),
+    ]
+}
+
 pub async fn approvers(
     caller: Caller,
     State(app): State<App>,
@@ -45,12 +51,6 @@ pub async fn approvers(
     read.await?.transpose()
 }
 
-/// Returns a change that waits for approvals. For a payout, it has the preview with all rows.
-///
-/// An approver's key may read this also in a private network, and sees hidden payout addresses.
-#[utoipa::path(get, path = "/v1/change-requests/{number}", tag = "read",
-    params(("number" = u64, Path, description = "The number of the request"), ReadQuery),
-    responses((status = 200, body = ChangeRequestDetail), (status = 404, description = "unknown_request")))]
 pub async fn change_request(
     caller: Caller,
     State(app): State<App>,
@@ -121,13 +121,6 @@ fn check_reader(only_about: Option<NodeId>, state: &Cluster) -> Result<(), Probl
     Err(problem.hint("use an approver's key, or an operator's token").with("needs", "auditor"))
 }
 
-/// Replaces the keys that approve policies.
-///
-/// This needs an admin, and as many signatures of current approvers as a policy needs. The first list needs those of its
-/// own keys. Active policies stay; a scheduled one is cancelled if it lacks approvals when it is due.
-#[utoipa::path(put, path = "/v1/approvers", tag = "operator",
-    request_body(content = SetApprovers, description = "The payload is an ApproversPayload, type application/vnd.pingward.approvers+json"),
-    responses((status = 200, body = ApproversView), (status = 409, description = "not_approved, stale_approvers")))]
 pub async fn set_approvers(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -150,11 +143,6 @@ pub async fn set_approvers(
     Ok(ChangeResponse(StatusCode::OK, app.read_changed(views::approvers_view).await?))
 }
 
-/// Removes the approvers without their signatures, for a list that is wrong or whose keys are lost.
-///
-/// Only the admin socket may ask for this. The next list counts as a first one.
-#[utoipa::path(delete, path = "/v1/approvers", tag = "operator", request_body = Reason,
-    responses((status = 200, body = ApproversView), (status = 403, description = "needs_socket")))]
 pub async fn reset_approvers(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -164,14 +152,6 @@ pub async fn reset_approvers(
     Ok(ChangeResponse(StatusCode::OK, app.read_changed(views::approvers_view).await?))
 }
 
-/// Approves a staged policy in the name of each signer.
-///
-/// Approvers can sign one envelope together, or send one each. Repeating an approval changes nothing.
-#[utoipa::path(post, path = "/v1/approvals", operation_id = "approve_policy", tag = "signed",
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated approval changes nothing")),
-    request_body(content = Envelope, description = "The payload is an ApprovalPayload, type application/vnd.pingward.approval+json"),
-    responses((status = 200, body = PolicyApproved), (status = 403, description = "not_an_approver"),
-        (status = 404, description = "unknown_policy")))]
 pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeResponse<PolicyApproved>, Problem> {
     let command = read_command(&app, request, ApprovalPayload::KIND).await?;
     let Approval { slot, subject: policy, .. } = store_approval(&app, command).await?;
@@ -189,15 +169,6 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
     Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownPolicy))?))
 }
 
-/// Approves a request in the name of each signer.
-///
-/// A change that lacks approvals is refused with `not_approved` and the number of its `request`. With enough approvals, the
-/// same change passes once.
-#[utoipa::path(post, path = "/v1/change-approvals", tag = "signed",
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated approval changes nothing")),
-    request_body(content = Envelope, description = "The payload is a ChangeApprovalPayload, type application/vnd.pingward.change-approval+json"),
-    responses((status = 200, body = ChangeRequestView), (status = 403, description = "not_an_approver"),
-        (status = 404, description = "unknown_request")))]
 pub async fn approve_change(
     State(app): State<App>,
     request: Request,

@@ -9,6 +9,7 @@ use kernel::{Digest, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
 use rest::repeats::RepeatMark;
+use rest::signature::Sends;
 use rest::tag::{IfNoneMatch, Tag, TagList};
 
 use crate::App;
@@ -22,6 +23,8 @@ pub struct Tagged<T> {
     /// The tags that the client has already.
     known: IfNoneMatch,
 }
+
+impl<Answer> Sends<Answer> for Tagged<Answer> {}
 
 impl<T> Tagged<T> {
     /// A response that the tag covers completely. It is empty with status 304 if the client has the same tag.

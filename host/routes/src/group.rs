@@ -2,9 +2,9 @@
 
 use api::action::ActionKind;
 use api::group::{AddBody, Agreed, MemberChanged, MemberView, Members, RemoveBody};
-use api::hint;
 use api::json::{non_empty, nonzero_round};
 use api::problem::{Code, Problem};
+use api::{hint, op};
 use axum::extract::State;
 use axum::http::StatusCode;
 use config;
@@ -16,6 +16,7 @@ use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::parameters::NoBody;
 use rest::tag::Tag;
+use rest::{Route, Served as _};
 use views::name_of;
 use wire::raft::{ChangeRequest, MembershipChange};
 
@@ -25,11 +26,16 @@ use crate::operate::unexpected_reply;
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Lists the supers of the group: voters, leader and replication state.
-///
-/// Fields that only the leader knows are null on other supers.
-#[utoipa::path(get, path = "/v1/cluster/members", operation_id = "cluster_members", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Members)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Supers::route(members).query::<ReadQuery>(),
+        op::AddSuper::route(add),
+        op::ClusterState::route(state).query::<ReadQuery>(),
+        op::RemoveSuper::route(remove),
+        op::PromoteSuper::route(promote),
+    ]
+}
+
 pub async fn members(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -42,13 +48,6 @@ pub async fn members(
     Ok(Tagged::uncached(read.await?.transpose()?))
 }
 
-/// Adds a super as a learner.
-///
-/// The super must be running and empty, and its config must name supers of the group. If a member of the group moved to
-/// another address with its disk, only its address changes. In a cluster with approvers, a new super needs the admin socket.
-#[utoipa::path(post, path = "/v1/cluster/members", operation_id = "add_super", tag = "cluster", request_body = AddBody,
-    responses((status = 201, body = MemberChanged),
-        (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")))]
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -79,14 +78,6 @@ fn check_may_add(node: NodeId, method: AuthMethod, state: &kernel::State) -> Res
     if has_seat { Ok(()) } else { state.check_admits_supers(method) }
 }
 
-/// Makes a learner a voter.
-///
-/// The request waits up to 10 s until the learner has caught up with the log and keeps up. Otherwise it is rejected as
-/// `not_caught_up`. The new voter gets the lowest free seat.
-#[utoipa::path(post, path = "/v1/cluster/members/{node}/promote", tag = "cluster",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
-        (status = 409, description = "already_member, not_caught_up, unreachable, quorum, group_full, group_busy")))]
 pub async fn promote(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -96,13 +87,6 @@ pub async fn promote(
     change_group(&app, by, StatusCode::OK, node, MembershipChange::Promote(node).into()).await
 }
 
-/// Removes a super from the group.
-///
-/// If the key has two replicas, the older one is removed.
-#[utoipa::path(delete, path = "/v1/cluster/members/{node}", operation_id = "remove_super", tag = "cluster", request_body = RemoveBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = MemberChanged), (status = 404, description = "unknown_member"),
-        (status = 409, description = "quorum: a majority of the remaining voters does not answer; group_busy")))]
 pub async fn remove(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -117,9 +101,6 @@ pub async fn remove(
     change_group(&app, by, StatusCode::OK, node, change).await
 }
 
-/// Returns a digest of this super's replicated state, to compare with other supers at the same log index.
-#[utoipa::path(get, path = "/v1/cluster/state", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Agreed)))]
 pub async fn state(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -1,12 +1,10 @@
 //! The REST routes of a super: reads, signed requests, and changes by operators.
 //!
-//! [`ROUTES`] lists them all. Each subject has a file with its main routes, and a folder with the others;
-//! `nodes/bans.rs` is one to copy. The second group of modules below has the steps that routes share. Responses use the
-//! views of [`api::view`](api::json). Reads run outside of the super's main loop.
+//! Each subject has a file that joins its operations of [`api::op`] to their handlers; `standing.rs` is one to copy. The
+//! second group of modules below has the steps that routes share. Reads run outside of the super's main loop.
 //!
 //! Invariant: each change of the cluster is an entry in the log, and the response is sent when the entry is durable.
 #![forbid(unsafe_code)]
-#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 mod access;
 mod approvals;
@@ -34,9 +32,28 @@ mod response;
 mod round_cache;
 mod short_ids;
 mod sorted;
-mod table;
 
 pub use app::App;
 pub use part::create_api;
 pub use records::local_validators::LocalValidators;
-pub use table::ROUTES;
+
+/// All routes of a super.
+pub fn routes() -> Vec<rest::Route<App>> {
+    let subjects = [
+        access::routes,
+        approvals::routes,
+        checks::routes,
+        group::routes,
+        members::routes,
+        points::routes,
+        policies::routes,
+        records::routes,
+        restore::routes,
+        rounds::routes,
+        settings::routes,
+        standing::routes,
+        status::routes,
+        time::routes,
+    ];
+    subjects.into_iter().flat_map(|routes| routes()).collect()
+}

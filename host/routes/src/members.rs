@@ -1,5 +1,5 @@
 //! The details of a node, its changes of standing, and the errors for keys that name no member. The submodules have
-//! the other routes about nodes.
+//! the other routes about members.
 
 pub(crate) mod badge;
 pub(crate) mod class;
@@ -26,11 +26,11 @@ pub mod uptimes;
 
 use api::action::ActionKind;
 use api::checks::MemberChecks;
-use api::hint;
 use api::members::{Cause, NodeDetail};
 use api::problem::{Code, Problem};
 use api::standing::Moves;
 use api::text::format_utc;
+use api::{hint, op};
 use axum::extract::State;
 use kernel::model::members::{AdmissionError, KeyStatus};
 use kernel::model::standing::Grounds;
@@ -38,6 +38,8 @@ use kernel::{Digest, Move, NodeId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
+use rest::parameters::DryRunQuery;
+use rest::{Route, Served as _};
 use store::{MoveKey, Store, StoreError};
 use supernode::group::Group;
 use supernode::incident::read_cause;
@@ -53,11 +55,50 @@ use crate::response::{Freshness, ReadResponse};
 /// Number of the newest changes on a page that get their cause. Each needs the record of its round.
 const MOVES_WITH_CAUSE: usize = 20;
 
-/// Returns the details of a node.
-///
-/// The `ETag` covers only the node's class and labels, which operators set.
-#[utoipa::path(get, path = "/v1/nodes/{node}", tag = "read", params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
-    responses((status = 200, body = NodeDetail), (status = 410, description = "key_replaced: `successor` is the new key")))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Queue::route(queue::queue).query::<ListQuery>(),
+        op::Nodes::route(list::nodes).query::<list::NodesQuery>(),
+        op::Node::route(node).query::<ReadQuery>(),
+        op::RemoveNode::route(removal::remove).query::<removal::RemovalQuery>(),
+        op::RemoveAbsent::route(removal::remove_absent).query::<DryRunQuery>().query::<removal::RemovalQuery>(),
+        op::Moves::route(moves).query::<ListQuery>(),
+        op::Explain::route(explain::route::explain).query::<explain::route::ExplainQuery>(),
+        op::NodeForecast::route(forecast::node_forecast).query::<ReadQuery>(),
+        op::NetworkForecast::route(forecast::network_forecast).query::<ReadQuery>(),
+        op::ForecastFit::route(forecast::fit_forecast).query::<ReadQuery>(),
+        op::MemberSummary::route(summary::member_summary).query::<ReadQuery>(),
+        op::PageNodes::route(overview::page_nodes).query::<ReadQuery>(),
+        op::PageRounds::route(strips::page_rounds).query::<ReadQuery>(),
+        op::PageOutages::route(outages::page_outages).query::<ReadQuery>(),
+        op::PageUptimes::route(uptimes::page_uptimes).query::<uptimes::UptimesQuery>(),
+        op::Outages::route(outages::outages).query::<outages::OutagesQuery>(),
+        op::SetClass::route(class::class),
+        op::SetLabels::route(labels::set_labels),
+        op::SetLabelTable::route(labels::set_label_table).query::<DryRunQuery>(),
+        op::Lists::route(lists::lists).query::<ReadQuery>(),
+        op::SyncList::route(lists::sync_list).query::<DryRunQuery>(),
+        op::VerifyOwner::route(lists::verify_owner),
+        op::NodeBadge::route(badge::node_badge),
+        op::Maintenance::route(owners::maintenance::list).query::<owners::maintenance::MaintenanceQuery>(),
+        op::DeclareMaintenance::route(owners::maintenance::declare),
+        op::EndMaintenance::route(owners::maintenance::end),
+        op::AddMaintenance::route(maintenance::add).query::<DryRunQuery>(),
+        op::LiftMaintenance::route(maintenance::lift).query::<DryRunQuery>(),
+        op::NodeMaintenance::route(owners::maintenance::of_node).query::<ReadQuery>(),
+        op::Objections::route(objections::list).query::<objections::ObjectionsQuery>(),
+        op::SubmitObjection::route(objections::object),
+        op::AnswerObjection::route(objections::answer),
+        op::Retire::route(owners::retire),
+        op::SetOwner::route(owners::set_owner),
+        op::ReplaceKey::route(owners::replace_key),
+        op::SetPayoutAddress::route(owners::set_payout_address),
+        op::Keys::route(keys::keys).query::<keys::KeysQuery>(),
+        op::AdmitKey::route(keys::admit),
+        op::ExpelKey::route(keys::expel),
+    ]
+}
+
 pub async fn node(
     State(app): State<App>,
     caller: Caller,
@@ -168,11 +209,6 @@ pub fn explain_status(key: &NodeId, state: &Cluster) -> Option<Problem> {
     })
 }
 
-/// Lists the changes of a node's standing, also under its earlier keys.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first.
-#[utoipa::path(get, path = "/v1/nodes/{node}/moves", tag = "read", params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ListQuery),
-    responses((status = 200, body = Moves)))]
 pub async fn moves(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,

@@ -22,7 +22,7 @@ use supernode::SuperPart;
 use crate::access::operators;
 use crate::app::Caches;
 use crate::response::Freshness;
-use crate::{App, LocalValidators, ROUTES, status};
+use crate::{App, LocalValidators, status};
 
 /// Creates the REST API of a super.
 pub fn create_api(part: Arc<SuperPart>, local_validators: LocalValidators) -> Arc<dyn RoleApi> {
@@ -48,7 +48,7 @@ impl RoleApi for SuperApi {
     }
 
     fn routes(self: Arc<Self>, app: &rest::App) -> Routes {
-        static TABLE: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
+        static TABLE: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(crate::routes()));
         TABLE.with_state(self.app(app))
     }
 

@@ -9,6 +9,7 @@ use kernel::model::policies::Slot;
 use kernel::{NodeId, RoundId};
 use rest::access::Caller;
 use rest::idempotency;
+use rest::signature::Reads;
 
 use crate::App;
 use crate::access::own::OwnNodes;
@@ -17,6 +18,8 @@ use crate::short_ids::{Origin, find_node};
 /// A parameter in the path.
 #[derive(Clone, Debug)]
 pub struct PathParam<T>(pub T);
+
+impl<T> Reads<()> for PathParam<T> {}
 
 impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
     type Rejection = Problem;

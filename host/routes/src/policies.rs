@@ -11,6 +11,7 @@ mod withheld;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
+use api::op;
 use api::policies::PoliciesView;
 use api::problem::Problem;
 use axum::extract::State;
@@ -18,10 +19,29 @@ use kernel::model::policies::Slot;
 use kernel::rules::policies::memory::memories::Memories;
 use kernel::{Digest, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
+use rest::parameters::DryRunQuery;
 use rest::tag::{IfNoneMatch, Tag};
+use rest::{Route, Served as _};
 
 use crate::App;
 use crate::conditions::Tagged;
+use crate::rounds::series::SeriesQuery;
+
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::PageDecisions::route(overview::page_decisions).query::<ReadQuery>(),
+        op::Policies::route(policies).query::<ReadQuery>(),
+        op::Decisions::route(decisions::decisions).query::<SeriesQuery>(),
+        op::Stage::route(stage::stage).query::<stage::StageQuery>(),
+        op::PolicyWarnings::route(warnings::warnings).query::<warnings::WarningsQuery>(),
+        op::Activate::route(activation::activate),
+        op::ActivateAll::route(activation::activate_all).query::<DryRunQuery>(),
+        op::Shadow::route(shadow::report),
+        op::SetShadow::route(shadow::set_shadow),
+        op::AcceptPolicy::route(activation::accept_policy),
+        op::Rollback::route(activation::rollback),
+    ]
+}
 
 /// The `ETag` of the policies, which has two parts. `tag` is the kernel's digest of what operators have decided. The
 /// variant covers other parts of the view.
@@ -55,10 +75,6 @@ fn memory_variant(memories: &Memories) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one((present, saved))
 }
 
-/// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
-#[utoipa::path(get, path = "/v1/policies", tag = "read",
-    params(ReadQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
-    responses((status = 200, body = PoliciesView), (status = 304, description = "nothing changed since the read with this tag")))]
 pub async fn policies(
     State(app): State<App>,
     known: IfNoneMatch,

@@ -15,20 +15,39 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::action::ActionKind;
-use api::hint;
+use api::kinds::RecordState;
 use api::problem::{Code, Problem};
 use api::records::{CertificateView, RecordView, RecordsPage, header_text, signature_text};
+use api::{hint, op};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::model::records::{Batch, BatchContents};
 use kernel::rules::records::absence::Absence;
 use kernel::{ClusterId, Digest, Genesis, IdPrefix};
-use rest::Answer;
 use rest::capacity::{Reservation, blocking};
+use rest::input::ReadQuery;
 use rest::records::{PageRequest, RecordReader};
 use rest::watch::Source;
+use rest::{Answer, Route, Served as _};
 
+use crate::App;
 use crate::part::SuperApi;
+
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::RetryRecords::route(validators::retry),
+        op::AcceptLoss::route(validators::accept_loss),
+        op::Validators::route(validators::validators).query::<ReadQuery>(),
+        op::AddValidator::route(validators::add),
+        op::ImportSets::route(sets::import_sets).query::<sets::ImportSetsQuery>(),
+        op::WithdrawSets::route(sets::withdraw_sets),
+        op::ReinstateSets::route(sets::reinstate_sets),
+        op::ReopenSet::route(sets::reopen_set),
+        op::RemoveValidator::route(validators::remove).query::<validators::RemoveQuery>(),
+        op::SubmitEvidence::route(validators::evidence),
+        op::RecordSummary::route(summary::record_summary).query::<ReadQuery>(),
+    ]
+}
 
 impl RecordReader for SuperApi {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
@@ -175,7 +194,7 @@ impl BatchSnapshot {
                 digest: entry.digest.to_string(),
                 author: entry.author.to_string(),
                 sequence: self.batch.sequence(at),
-                state: proof.as_ref().map_or("ordered", |proof| proof.verdict.name()).into(),
+                state: proof.as_ref().map_or(RecordState::Ordered, |proof| RecordState::of(&proof.verdict)).into(),
                 batch: proof.is_none().then_some(self.batch.number),
                 unsealed_reason: None,
                 ordered_ms: self.batch.ordered_ms,

@@ -8,7 +8,9 @@ use axum::{Extension, Json};
 use kernel::{LogIndex, State};
 use rest::compression::CompressedOnce;
 use rest::input::READ_HEADER;
+use rest::signature::Sends;
 use serde::Serialize;
+use utoipa::ToSchema;
 
 /// The freshness of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,3 +117,7 @@ impl<T: Serialize> IntoResponse for ChangeResponse<T> {
         (self.0, Json(self.1)).into_response()
     }
 }
+
+impl<Answer: ToSchema> Sends<Answer> for ReadResponse<Answer> {}
+impl<Answer> Sends<Answer> for ReadResponse<Rendered> {}
+impl<Answer> Sends<Answer> for ChangeResponse<Answer> {}

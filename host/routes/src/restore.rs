@@ -1,11 +1,13 @@
 //! The report of a restore from a backup, and its confirmation.
 
 use api::change::{Changed, Reason};
+use api::op;
 use api::problem::Problem;
 use api::restore::RestoreStatus;
 use axum::extract::State;
 use kernel::Operation;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
+use rest::{Route, Served as _};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -17,9 +19,16 @@ use crate::response::{ChangeResponse, ReadResponse};
 pub mod backup;
 pub mod backup_records;
 
-/// Lists what the last restore from a backup has lost, and what it has applied again, and what else makes payouts wait.
-#[utoipa::path(get, path = "/v1/cluster/restore", operation_id = "restore_status", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = RestoreStatus)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Backup::route(backup::backup).query::<ReadQuery>(),
+        op::BackupRecords::route(backup_records::backup_records).query::<backup_records::BackupRecordsQuery>(),
+        op::ReportBackup::route(backup::report),
+        op::RestoreStatus::route(status).query::<ReadQuery>(),
+        op::ConfirmRestore::route(confirm).query::<ConfirmQuery>(),
+    ]
+}
+
 pub async fn status(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -36,12 +45,6 @@ pub struct ConfirmQuery {
     pub force: bool,
 }
 
-/// Accepts the losses of a restore.
-///
-/// This ends the alert `restore_unconfirmed`, and payouts can be closed again. `changed` is 0 if they do not wait.
-/// A cluster that has lost history must be restored first.
-#[utoipa::path(post, path = "/v1/cluster/restore/confirm", operation_id = "confirm_restore", tag = "cluster",
-    params(ConfirmQuery), request_body = Reason, responses((status = 200, body = Changed), (status = 409, description = "supers_awaited, restore_unconfirmed")))]
 pub async fn confirm(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -9,12 +9,14 @@ pub mod past_state;
 pub mod series;
 
 use api::change::Reason;
+use api::op;
 use api::problem::{Code, Problem};
 use api::rounds::{Accepted, RoundMember, RoundMembers, RoundSummary, RoundView, Rounds};
 use axum::extract::State;
 use kernel::{MemberNumber, Operation, RoundId, RoundRecord, State as Cluster};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
+use rest::{Route, Served as _};
 use store::{Direction, Page, Seek, Store, StoreError};
 use supernode::group::Group;
 
@@ -25,10 +27,24 @@ use crate::operate::{apply_change, settled_at_request};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Lists settled rounds.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first.
-#[utoipa::path(get, path = "/v1/rounds", tag = "read", params(ListQuery), responses((status = 200, body = Rounds)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Rounds::route(rounds).query::<ListQuery>(),
+        op::Round::route(round).query::<ReadQuery>(),
+        op::RoundMembers::route(members).query::<ListQuery>(),
+        op::RoundSeries::route(series::round_series).query::<series::SeriesQuery>(),
+        op::NodeRounds::route(series::node_rounds).query::<series::NodeRoundsQuery>(),
+        op::NetworkDays::route(days::network_days).query::<ReadQuery>(),
+        op::NodeDays::route(days::node_days).query::<ReadQuery>(),
+        op::Inputs::route(inputs::inputs).query::<inputs::InputsQuery>(),
+        op::RoundComponent::route(inputs::round_component).query::<inputs::RoundComponentQuery>(),
+        op::AcceptRound::route(accept_round),
+        op::HistoryStart::route(excerpt::history_start).query::<excerpt::ExcerptQuery>(),
+        op::HistoryEntries::route(excerpt::history_entries).query::<excerpt::ExcerptPageQuery>(),
+        op::HistoryComponent::route(excerpt::history_component),
+    ]
+}
+
 pub async fn rounds(
     State(app): State<App>,
     QueryParams(query): QueryParams<ListQuery>,
@@ -47,9 +63,6 @@ pub async fn rounds(
     .await
 }
 
-/// Returns a settled round, with the data that its guard checked and the call of each slot's policy.
-#[utoipa::path(get, path = "/v1/rounds/{round}", tag = "read", params(("round" = u64, Path, description = "Round number"), ReadQuery),
-    responses((status = 200, body = RoundView)))]
 pub async fn round(
     State(app): State<App>,
     PathParam(round): PathParam<RoundId>,
@@ -73,9 +86,6 @@ pub fn unknown_round(round: RoundId, settled: RoundId) -> Problem {
     Problem::new(Code::UnknownRound, detail).with("settled", settled.0)
 }
 
-/// Lists the members of a settled round, with their presence, checks and points.
-#[utoipa::path(get, path = "/v1/rounds/{round}/members", operation_id = "round_members", tag = "read", params(("round" = u64, Path, description = "Round number"), ListQuery),
-    responses((status = 200, body = RoundMembers)))]
 pub async fn members(
     State(app): State<App>,
     PathParam(round): PathParam<RoundId>,
@@ -137,12 +147,6 @@ impl StoredRound {
     }
 }
 
-/// Trusts the observations of the last settled round.
-///
-/// Use this if rounds stay suspect because many members are really down. Later rounds are compared with the members
-/// that were up in the last settled round.
-#[utoipa::path(post, path = "/v1/rounds/accept", tag = "operator", request_body = Reason,
-    responses((status = 200, body = Accepted)))]
 pub async fn accept_round(
     by: ChangeAuthor,
     State(app): State<App>,

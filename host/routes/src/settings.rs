@@ -1,6 +1,7 @@
 //! The cluster's settings.
 
 use api::change::{EffectiveFrom, Warning};
+use api::op;
 use api::policies::Difference;
 use api::problem::{Code, Problem};
 use api::settings::{SetBody, SettingKeys, SettingsChanged, SettingsPreview, SettingsView};
@@ -12,6 +13,7 @@ use kernel::replay::preview::SettingEffect;
 use kernel::{Operation, Rejection, RoundId, SettingChange, Settings, State as Cluster};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
+use rest::{Route, Served as _};
 use serde_json::Value;
 
 use crate::App;
@@ -21,10 +23,17 @@ use crate::response::{ChangeResponse, Freshness};
 
 pub mod page;
 
-/// Returns the active settings, and the scheduled changes.
-#[utoipa::path(get, path = "/v1/settings", tag = "read",
-    params(ReadQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
-    responses((status = 200, body = SettingsView), (status = 304, description = "nothing changed since the read with this tag")))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Settings::route(settings).query::<ReadQuery>(),
+        op::SetSettings::route(set),
+        op::PreviewSettings::route(preview),
+        op::SettingKeys::route(setting_keys),
+        op::Page::route(page::page).query::<ReadQuery>(),
+        op::SetPage::route(page::set_page),
+    ]
+}
+
 pub async fn settings(
     State(app): State<App>,
     known: IfNoneMatch,
@@ -43,8 +52,6 @@ fn etag(state: &Cluster) -> Tag {
     }
 }
 
-/// Lists the meaning, unit, bounds and default of the settings.
-#[utoipa::path(get, path = "/v1/settings/keys", tag = "read", responses((status = 200, body = SettingKeys)))]
 pub async fn setting_keys() -> Json<SettingKeys> {
     Json(SettingKeys::all())
 }
@@ -79,12 +86,6 @@ fn warning_of(effect: SettingEffect) -> Warning {
     }
 }
 
-/// Changes settings, either all or none.
-///
-/// They apply two rounds after the last settled one. A narrower range of accepted versions waits for
-/// `guardrails.notice_rounds`; a wider one applies immediately. A shorter interval ends the current round early.
-#[utoipa::path(put, path = "/v1/settings", tag = "operator", request_body = SetBody,
-    responses((status = 202, body = SettingsChanged)))]
 pub async fn set(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -105,10 +106,6 @@ pub async fn set(
     Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms, warnings, in_use }))
 }
 
-/// Returns the old and new values of a change of settings, and its effects on members, without changing anything.
-#[utoipa::path(post, path = "/v1/settings/preview", tag = "operator", request_body = SetBody,
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a preview changes nothing")),
-    responses((status = 200, body = SettingsPreview)))]
 pub async fn preview(
     State(app): State<App>,
     JsonBody(body): JsonBody<SetBody>,

@@ -2,14 +2,17 @@
 
 use api::change::Changed;
 use api::members::Cause;
+use api::op;
 use api::problem::{Code, Problem};
 use api::standing::{BanBody, Banned, Bans, LiftBody};
+use api::typed::Typed;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing, State as Cluster};
 use rest::input::{COMPENSATION_BYTES, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::{Route, Served as _};
 use store::{MoveKey, Store, StoreError};
 use supernode::group::Group;
 use supernode::incident::read_ban_cause;
@@ -20,10 +23,14 @@ use crate::operate::{apply_change, require_members, require_text, settled_at_req
 use crate::response::{ChangeResponse, Freshness, ReadResponse};
 use crate::short_ids::{Origin, find_nodes, find_policy};
 
-/// Lists bans.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first.
-#[utoipa::path(get, path = "/v1/bans", tag = "read", params(ListQuery), responses((status = 200, body = Bans)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Bans::route(bans).query::<ListQuery>(),
+        op::Ban::route(ban).query::<DryRunQuery>(),
+        op::LiftBans::route(lift).query::<DryRunQuery>(),
+    ]
+}
+
 pub async fn bans(
     State(app): State<App>,
     QueryParams(query): QueryParams<ListQuery>,
@@ -65,21 +72,18 @@ fn read_cause(group: &Group, store: &Store, ban: &Move) -> Result<Option<Cause>,
 pub(super) async fn named_nodes(
     app: &App,
     node: Option<&str>,
-    nodes: Option<&[String]>,
+    nodes: Option<&[Typed<NodeId>]>,
 ) -> Result<Option<Vec<NodeId>>, Problem> {
     match (node, nodes) {
         (Some(node), None) => find_nodes(app, Origin::Body("node"), &[node]).await.map(Some),
         (None, Some(nodes)) if !nodes.is_empty() => {
-            let texts: Vec<&str> = nodes.iter().map(String::as_str).collect();
+            let texts: Vec<&str> = nodes.iter().map(Typed::as_str).collect();
             find_nodes(app, Origin::Body("nodes[]"), &texts).await.map(Some)
         }
         _ => Ok(None),
     }
 }
 
-/// Bans one member or several for a number of rounds.
-#[utoipa::path(post, path = "/v1/bans", tag = "operator", params(DryRunQuery), request_body = BanBody,
-    responses((status = 201, body = Banned), (status = 200, description = "`dry_run`: nobody was banned", body = Banned)))]
 pub async fn ban(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -186,14 +190,6 @@ impl Lift {
     }
 }
 
-/// Lifts bans and suspensions.
-///
-/// The members become `good`, with 0 strikes and an empty memory of the ban policy. They return to the queue when they
-/// next connect. With `policy`, a member whose ban or suspension was held, so that it never took
-/// effect, keeps its standing and loses its strikes. The last bans that this policy has given since that round are
-/// cleared too, so that they lengthen no later ban.
-#[utoipa::path(post, path = "/v1/bans/lift", tag = "operator", params(DryRunQuery), request_body = LiftBody,
-    responses((status = 200, body = Changed)))]
 pub async fn lift(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use api::action::ActionKind;
 use api::checks::{ChecksStatus, RoundChecks};
-use api::json as view;
 use api::problem::Problem;
 use api::rounds::HistoryReach;
 use api::status::{Check, GroupStatus, Status};
 use api::typed::Typed;
+use api::{json as view, op};
 use axum::response::{IntoResponse as _, Response};
 use kernel::model::checks::CheckMode;
 use kernel::model::policies::Slot;
 use kernel::{Digest, State};
 use rest::capacity::blocking;
 use rest::metrics::Series;
+use rest::{Route, Served as _};
 use supernode::alerts::Health;
 use supernode::metrics::backup::add_backup;
 use supernode::metrics::forecast::add_forecast;
@@ -27,6 +28,10 @@ use crate::response::Freshness;
 
 pub mod changes;
 pub(crate) mod stoppages;
+
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![op::Changes::route(changes::changes).query::<changes::ChangesQuery>()]
+}
 
 /// Adds the fields of a super to `common`, the status that every kind of node reports.
 pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {

@@ -1,23 +1,23 @@
 //! Operators' corrections of the cluster's time.
 
 use api::change::{Changed, Reason};
+use api::op;
 use api::problem::Problem;
 use api::time::{RewindBody, Rewound};
 use axum::extract::State;
 use kernel::Operation;
 use rest::input::JsonBody;
+use rest::{Route, Served as _};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::apply_change;
 use crate::response::ChangeResponse;
 
-/// Sets the cluster's time back to that of the supers' clocks.
-///
-/// Use this if the alert `clock_off` reports that the cluster's time is wrong. Signed requests that expired by the
-/// wrong time may become valid again.
-#[utoipa::path(post, path = "/v1/cluster/time/rewind", operation_id = "rewind_time", tag = "cluster",
-    request_body = RewindBody, responses((status = 200, body = Rewound)))]
+pub(crate) fn routes() -> Vec<Route<App>> {
+    vec![op::RewindTime::route(rewind), op::ConfirmTime::route(confirm)]
+}
+
 pub async fn rewind(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -28,12 +28,6 @@ pub async fn rewind(
     Ok(ChangeResponse(status, Rewound { rewound_ms: changed.changed }))
 }
 
-/// Confirms that the cluster's time is right after a jump.
-///
-/// This ends the alert `time_jumped`. The time then does not follow the supers' clocks back. `changed` is the number of
-/// confirmed jumps.
-#[utoipa::path(post, path = "/v1/cluster/time/confirm", operation_id = "confirm_time", tag = "cluster",
-    request_body = Reason, responses((status = 200, body = Changed)))]
 pub async fn confirm(
     by: ChangeAuthor,
     State(app): State<App>,

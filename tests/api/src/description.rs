@@ -15,7 +15,6 @@ use api::payload::{
 };
 use api::problem;
 use api::problem::ProblemView;
-use events::EventData;
 use rest::idempotency;
 use rest::input::ReadLevel;
 use utoipa::openapi::path::Operation;
@@ -26,6 +25,8 @@ use utoipa::openapi::{
     Server, Type,
 };
 use utoipa::{OpenApi as _, PartialSchema as _};
+
+use events::EventData;
 
 #[derive(utoipa::OpenApi)]
 #[openapi(
@@ -88,9 +89,9 @@ pub fn openapi() -> OpenApi {
     api.servers = Some(vec![Server::new("/")]);
     // The operations that always need a token say so themselves.
     api.security = Some(vec![SecurityRequirement::default(), SecurityRequirement::new("token", [""; 0])]);
-    api.merge(rest::describe(rest::ROUTES));
-    api.merge(served_by("followers and validators", rest::describe(records::routes::ROUTES)));
-    api.merge(served_by("supers", rest::describe(routes::ROUTES)));
+    api.merge(rest::describe(&rest::routes()));
+    api.merge(served_by("followers and validators", rest::describe(&records::routes::routes())));
+    api.merge(served_by("supers", rest::describe(&routes::routes())));
     complete_description(api)
 }
 

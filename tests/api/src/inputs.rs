@@ -39,7 +39,7 @@ async fn inputs_and_answers_of_a_policy_are_rebuilt() {
     }
     let row = |view: &InputsView, n: u8| {
         let node = key(n).id().to_string();
-        view.members.iter().find(|row| row.node == node).cloned()
+        view.members.iter().find(|row| row.node.as_str() == node).cloned()
     };
     let view = inputs(&rig, second, "").await;
     let member = row(&view, 2).unwrap();

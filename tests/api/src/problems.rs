@@ -2,10 +2,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::operation::Right;
 use axum::body::{Body, Bytes};
 use axum::http::{Method, Request, StatusCode};
 use kernel::base::envelope::CLAIM_TYPE;
-use rest::access::Right;
 use rest::{App, Routes};
 use serde_json::json;
 

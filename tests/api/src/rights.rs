@@ -157,8 +157,11 @@ async fn every_route_admits_exactly_those_who_have_its_right() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_router_has_no_route_that_the_description_lacks() {
     let documented = documented();
-    let tables =
-        [rest::describe(rest::ROUTES), rest::describe(records::routes::ROUTES), rest::describe(routes::ROUTES)];
+    let tables = [
+        rest::describe(&rest::routes()),
+        rest::describe(&records::routes::routes()),
+        rest::describe(&routes::routes()),
+    ];
     let served: Rights = tables.iter().flat_map(|table| rights_in(&serde_json::to_value(table).unwrap())).collect();
     assert_eq!(served, documented);
     let rig = Rig::new().await;

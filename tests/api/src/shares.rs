@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use api::operation::Right;
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{ConnectInfo, Path};
@@ -13,7 +14,6 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use kernel::model::access::OperatorRole;
 use net::listen::http::ConnectionCloser;
 use parking_lot::Mutex;
-use rest::access::Right;
 use rest::capacity::{Capacity, SMALL_BYTES, UNSENT_BYTES};
 use rest::compression::compress_ahead;
 use rest::serve::{self, RESPONSE_TIMEOUT};

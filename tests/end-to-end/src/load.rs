@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use api::operation::Read;
 use commands::client::ApiClient;
 use http::Method;
 use kernel::base::envelope::CLAIM_TYPE;
@@ -229,7 +230,7 @@ impl Shared {
 
     async fn account(&self, key: &NodeKey, api: &ApiClient) -> Option<Value> {
         let route = format!("/v1/accounts/{}?read=linearizable", key.id());
-        tokio::time::timeout(ANSWER_TIMEOUT, api.get(&route)).await.ok()?.ok()
+        tokio::time::timeout(ANSWER_TIMEOUT, api.get(Read::<Value>::unchecked(Method::GET, &route))).await.ok()?.ok()
     }
 
     async fn balance(&self, by: &str, object: &Object, api: &ApiClient) -> Option<WalletOperation> {
@@ -374,7 +375,7 @@ fn signed_claim(cluster: &str, object: &Object, claimer: usize, sequence: u64, a
 
 async fn send_claim(api: &ApiClient, body: &Value) -> Attempt {
     // With a new idempotency key, a repeat would be another request.
-    let send = api.send_without_key(Method::POST, "/v1/claims", body);
+    let send = api.send_without_key(&api::operation::Call::<_, Value>::unchecked(Method::POST, "/v1/claims"), body);
     let Ok(answered) = tokio::time::timeout(ANSWER_TIMEOUT, send).await else {
         return Attempt::Unknown;
     };

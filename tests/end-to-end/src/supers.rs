@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use api::operation::{Call, Read};
 use commands::client::ApiClient;
 use config::PeerAddress;
 use http::Method;
@@ -25,12 +26,12 @@ const CLUSTER: &str = "faults";
 
 /// Reads from a super's API. `None` after an error or a timeout.
 pub async fn read(api: &ApiClient, route: &str) -> Option<Value> {
-    tokio::time::timeout(ANSWER_TIMEOUT, api.get(route)).await.ok()?.ok()
+    tokio::time::timeout(ANSWER_TIMEOUT, api.get(Read::<Value>::unchecked(Method::GET, route))).await.ok()?.ok()
 }
 
 /// Reads from a super's API.
 pub async fn get(api: &ApiClient, route: &str) -> Result<Value> {
-    api.get(route).await.map_err(|failure| anyhow!("{failure}"))
+    api.get(Read::<Value>::unchecked(Method::GET, route)).await.map_err(|failure| anyhow!("{failure}"))
 }
 
 /// All supers, running or not.
@@ -235,7 +236,12 @@ impl Supers {
         let changed = until_async(&what, async || {
             for at in self.members() {
                 let admin = self.supers.get(at)?.admin();
-                match tokio::time::timeout(TIMEOUT, admin.send(method.clone(), route, body)).await {
+                match tokio::time::timeout(
+                    TIMEOUT,
+                    admin.send(Call::<_, Value>::unchecked(method.clone(), route), body),
+                )
+                .await
+                {
                     Ok(Ok(_)) => return Some(()),
                     Ok(Err(failure)) if failure.code.as_deref() == Some(done) => return Some(()),
                     Ok(Err(failure)) => last_error = failure.to_string(),

@@ -37,7 +37,8 @@ fn kinds(receiver: &mut mpsc::Receiver<Notification>) -> Vec<Kind> {
 fn a_silent_node_is_reported_once_unless_it_is_in_maintenance_or_retired() {
     let mut condition = Condition::default();
     let mut update = |name: &str, value: Value| {
-        let view = NodeView { standing: Some("good".into()), last_answer_ago_ms: Some(90_000), ..NodeView::default() };
+        let view =
+            NodeView { standing: Some(Standing::Good.into()), last_answer_ago_ms: Some(90_000), ..NodeView::default() };
         let mut detail = json!(NodeDetail { node: view, ..NodeDetail::default() });
         detail[name] = value;
         let next = condition.updated(&serde_json::from_value(detail).unwrap(), Duration::from_secs(60)).unwrap();

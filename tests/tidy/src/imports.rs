@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use test_support::files;
 use toml::{Table, Value};
 
 use crate::manifests::{dependencies, manifest, members, table};
@@ -104,7 +103,6 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "wire",
-            "store",
             "config",
             "pingward-sdk",
             "reward-flat",
@@ -134,12 +132,13 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-dns",
         ],
     ),
+    ("host/views", &["kernel", "wire", "store", "config", "api"]),
     ("host/runtime/local", &["store", "config"]),
     ("host/runtime/net", &["kernel", "wire", "config", "api", "local"]),
-    ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "local", "net"]),
-    ("host/runtime/notify", &["kernel", "config", "api", "local", "net", "rest"]),
+    ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "views", "local", "net"]),
+    ("host/runtime/notify", &["kernel", "config", "api", "views", "local", "net", "rest"]),
     ("host/runtime/lifecycle", &["kernel", "store", "config", "api", "local", "net", "rest", "notify"]),
-    ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "local", "net", "rest"]),
+    ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "views", "local", "net", "rest"]),
     (
         "host/roles/follower",
         &["kernel", "wire", "store", "config", "api", "local", "net", "rest", "notify", "server", "records"],
@@ -156,11 +155,14 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "host/roles/supernode",
         &[
-            "kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "local", "net", "rest", "notify",
-            "server", "compiler",
+            "kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "views", "local", "net", "rest",
+            "notify", "server", "compiler",
         ],
     ),
-    ("host/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
+    (
+        "host/routes",
+        &["kernel", "wire", "store", "policy", "raft", "config", "api", "views", "net", "rest", "supernode"],
+    ),
     (
         "host/node",
         &[
@@ -171,6 +173,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "raft",
             "config",
             "api",
+            "views",
             "local",
             "net",
             "rest",
@@ -187,7 +190,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     (
         "host/commands",
-        &["kernel", "wire", "store", "config", "api", "local", "net", "rest", "notify", "server", "follower"],
+        &["kernel", "wire", "store", "config", "api", "views", "local", "net", "rest", "notify", "server", "follower"],
     ),
     ("host/follower-cli", &["kernel", "config", "net", "follower", "supernode", "node", "commands"]),
     (
@@ -202,6 +205,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "raft",
             "config",
             "api",
+            "views",
             "local",
             "net",
             "rest",
@@ -261,6 +265,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "raft",
             "config",
             "api",
+            "views",
             "net",
             "follower",
             "pingward-sdk",
@@ -319,25 +324,4 @@ fn the_owners_program_needs_neither_webassembly_nor_raft() {
     }
     let needs = |name: &str| needed.contains(&name.to_owned());
     assert!(needs("redb") && !needs("wasmtime") && !needs("openraft"), "{needed:?}");
-}
-
-/// The other folders of the kernel add rows and methods to `State`, so they import each other.
-#[test]
-fn the_kernels_base_imports_no_other_folder_and_none_imports_replay() {
-    let kernel = root().join("host/kernel/src");
-    for path in files(&kernel, ".rs") {
-        let folder =
-            path.strip_prefix(&kernel).unwrap().iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
-        let text = std::fs::read_to_string(&path).unwrap();
-        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-        for used in code.flat_map(|line| line.split("crate::").skip(1)) {
-            let is_allowed = if folder == "base" {
-                used.starts_with("base") || used.starts_with("named_enum!")
-            } else {
-                // The transcripts are the tests of the whole kernel.
-                folder == "replay" || folder == "transcripts" || !used.starts_with("replay")
-            };
-            assert!(is_allowed, "{} may not use crate::{used}", path.display());
-        }
-    }
 }

@@ -8,6 +8,8 @@ mod gates;
 #[cfg(test)]
 mod imports;
 #[cfg(test)]
+mod kernel_order;
+#[cfg(test)]
 mod libraries;
 #[cfg(test)]
 mod manifests;
@@ -17,6 +19,10 @@ mod plain_code;
 mod releases;
 #[cfg(test)]
 mod rules;
+#[cfg(test)]
+mod source;
+#[cfg(test)]
+mod subjects;
 
 use std::path::{Path, PathBuf};
 

@@ -6,38 +6,30 @@ use std::path::Path;
 use test_support::files;
 
 use crate::root;
+use crate::source::product_code;
 
 /// The folders of the kernel that decide about strikes, pay and traffic.
-const FOLDERS: [&str; 3] = ["checks", "round", "settlement"];
+const FOLDERS: [&str; 5] = ["model/checks", "model/rounds", "observe", "rules/checks", "rules/rounds"];
 
 /// The code between the supers' reports and a member's points, and the validator's streams. Each entry is the beginning
 /// of paths in `host`.
-const DECIDING_CODE: [&str; 13] = [
-    "kernel/src/round/observer",
-    "kernel/src/round/walk",
-    "kernel/src/round/lone",
-    "kernel/src/round/link",
-    "kernel/src/round/merge",
-    "kernel/src/round/facts",
-    "kernel/src/round/grace",
-    "kernel/src/round/blame",
-    "kernel/src/round/guard",
-    "kernel/src/policies/columns",
-    "kernel/src/policies/calls",
-    "kernel/src/settlement",
+const DECIDING_CODE: [&str; 15] = [
+    "kernel/src/observe/rounds/observer",
+    "kernel/src/observe/rounds/walk",
+    "kernel/src/observe/rounds/lone",
+    "kernel/src/observe/rounds/link",
+    "kernel/src/observe/rounds/merge",
+    "kernel/src/model/rounds/facts",
+    "kernel/src/observe/rounds/grace",
+    "kernel/src/observe/rounds/blame",
+    "kernel/src/observe/rounds/guard",
+    "kernel/src/model/policies/columns",
+    "kernel/src/rules/policies/columns",
+    "kernel/src/rules/rounds",
+    "kernel/src/rules/standing/guardrails",
+    "kernel/src/rules/standing/hold",
     "roles/validator/src/super_streams",
 ];
-
-/// A file's path in the repository, and its lines without its tests; `None` if it has only tests.
-fn product_code(path: &Path) -> Option<(String, Vec<String>)> {
-    let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
-    if name.contains("/tests") || name.ends_with("/fixture.rs") {
-        return None;
-    }
-    let text = std::fs::read_to_string(path).unwrap();
-    let lines = text.lines().take_while(|line| *line != "mod tests {").map(str::to_owned).collect();
-    Some((name.to_owned(), lines))
-}
 
 /// What to write instead of a line; `None` if it is plain. A long assignment continues in the `next` line.
 fn advice(line: &str, next: &str) -> Option<&'static str> {

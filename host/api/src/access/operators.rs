@@ -1,5 +1,6 @@
 //! Named operators as JSON.
 
+use kernel::Digest;
 use kernel::model::access::{NamedOperator, OperatorRole};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -88,7 +89,8 @@ pub struct AddOperator {
     /// What the operator may do.
     pub role: RoleName,
     /// SHA-256 of a new random token, over the text that follows `Bearer `.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// How long the token is valid, ms; the default is until it is revoked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]

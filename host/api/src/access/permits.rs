@@ -73,7 +73,8 @@ pub enum PermitRole {
 #[serde(deny_unknown_fields)]
 pub struct IssuePermit {
     /// SHA-256 of a new random secret.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The role that the node gets.
     pub role: PermitRole,
     /// How long the permit is valid, ms; at most 30 days.
@@ -87,7 +88,8 @@ pub struct IssuePermit {
     pub class: Option<u32>,
     /// The key that owns the points of a new member, 64 hex digits. Only for `follower`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The approved endpoint of a new member, `HOST:PORT` or `HOST:PORT/PATH`. It needs the role `admin`. Only for
     /// `follower`, with one use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,7 +110,8 @@ pub struct IssuePermit {
 #[serde(deny_unknown_fields)]
 pub struct RevokePermit {
     /// SHA-256 of its secret, as in the list of permits.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,

@@ -65,7 +65,8 @@ pub struct MemberChanged {
 #[serde(deny_unknown_fields)]
 pub struct AddBody {
     /// Public key of the super, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// gRPC address at which the other supers reach it, `host:port`.
     pub address: String,
 }

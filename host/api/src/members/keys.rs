@@ -125,7 +125,8 @@ pub struct AdmitBody {
     pub class: Option<u32>,
     /// The key that owns the points of a new member, 64 hex digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The approved endpoint of a new member, `HOST:PORT` or `HOST:PORT/PATH`. It needs the role `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,

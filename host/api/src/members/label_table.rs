@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::NodeId;
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -27,7 +27,8 @@ pub struct LabelTableBody {
     pub dry_run: bool,
     /// The `preview_digest` of a dry run. The request is refused with `changed` if it would make other changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub preview_digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub preview_digest: Option<Typed<Digest>>,
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,
@@ -38,7 +39,8 @@ pub struct LabelTableBody {
 #[serde(deny_unknown_fields)]
 pub struct LabelRowBody {
     /// Its key, at least 8 digits of it, its name, or the URL of a listed member.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// The labels to set, as texts or numbers, such as `{"bytes": 6000000000}`; null removes one. Other labels stay.
     #[schema(value_type = Object)]
     pub labels: BTreeMap<String, Option<LabelValue>>,

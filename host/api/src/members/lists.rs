@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::NodeId;
 use kernel::model::members::{Member, SyncSummary};
 use kernel::rules::members::list::rows::InputRow;
 use kernel::rules::members::list::sync::RowEffect;
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -87,7 +87,8 @@ pub struct SyncListBody {
     pub declare_public: bool,
     /// The `preview_digest` of a dry run. The request is refused with `changed` if it would make other changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub preview_digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub preview_digest: Option<Typed<Digest>>,
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,
@@ -230,7 +231,8 @@ impl ListSynced {
 #[serde(deny_unknown_fields)]
 pub struct FirstOwnerBody {
     /// The public key that the member's server has at `/.well-known/pingward-owner`, 64 hex digits.
-    pub owner: String,
+    #[schema(value_type = String)]
+    pub owner: Typed<NodeId>,
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,

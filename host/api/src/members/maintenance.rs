@@ -112,9 +112,11 @@ pub struct MaintenanceList {
 #[serde(deny_unknown_fields)]
 pub struct AddMaintenanceBody {
     /// Public key of the member, 64 hex digits.
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Public keys of several members, at most 10,000. All get the window, or none.
-    pub nodes: Option<Vec<String>>,
+    #[schema(value_type = Option<Vec<String>>)]
+    pub nodes: Option<Vec<Typed<NodeId>>>,
     /// Start, ms since 1970: between one round and 90 days ahead. The default is the earliest.
     pub start_ms: Option<u64>,
     /// End, ms since 1970.
@@ -133,9 +135,11 @@ pub struct AddMaintenanceBody {
 #[serde(deny_unknown_fields)]
 pub struct LiftMaintenanceBody {
     /// Public key of the member, 64 hex digits.
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Public keys of several members, at most 10,000.
-    pub nodes: Option<Vec<String>>,
+    #[schema(value_type = Option<Vec<String>>)]
+    pub nodes: Option<Vec<Typed<NodeId>>>,
     /// Start of the window, ms since 1970. Without a start or an end, the window is active or starts within a round.
     pub start_ms: Option<u64>,
     /// End of the window, ms since 1970.

@@ -29,7 +29,8 @@ pub struct CompensateBody {
 #[serde(deny_unknown_fields)]
 pub struct CompensateLine {
     /// Public key of the member, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Amount in points, at least 1.
     #[schema(minimum = 1)]
     pub points: i64,

@@ -336,7 +336,8 @@ pub struct ShadowOf {
 pub struct ShadowBody {
     /// Digest of a staged policy; null ends the simulation.
     #[serde(default)]
-    pub digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub digest: Option<Typed<Digest>>,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,

@@ -1,5 +1,7 @@
 //! A super's verdict on a candidate policy, and the rules for what follows from it.
 
+use kernel::Digest;
+use kernel::model::policies::Slot;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -77,7 +79,8 @@ pub struct ActivatedPolicies {
 #[serde(deny_unknown_fields)]
 pub struct ActivateBody {
     /// Digest of the staged policy.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The first round that it decides; the default is the earliest possible one.
     pub round: Option<u64>,
     /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
@@ -94,7 +97,8 @@ pub struct ActivateBody {
 #[serde(deny_unknown_fields)]
 pub struct ActivateAllBody {
     /// Digests of the staged policies, at most one for each slot.
-    pub digests: Vec<String>,
+    #[schema(value_type = Vec<String>)]
+    pub digests: Vec<Typed<Digest>>,
     /// The first round that they decide; the default is the latest of their earliest rounds.
     pub round: Option<u64>,
     /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
@@ -110,10 +114,11 @@ pub struct ActivateAllBody {
 }
 
 /// The slot whose paused moves were accepted.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SlotAccepted {
     /// Name of the slot. Its paused moves take effect with the next settlement.
-    pub slot: &'static str,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
 }
 
 #[cfg(test)]
@@ -124,6 +129,6 @@ mod tests {
     fn only_two_kinds_are_warnings_and_an_unknown_one_stops_a_change() {
         let warnings = ConcernKind::ALL.into_iter().filter(|kind| !PolicyConcern::new(*kind, "text").stops_change());
         assert_eq!(Vec::from_iter(warnings.map(ConcernKind::name)), ["replaces_scheduled", "other"]);
-        assert!(PolicyConcern { kind: "of_a_later_release".into(), text: String::new() }.stops_change());
+        assert!(PolicyConcern { kind: Typed::read("of_a_later_release".into()), text: String::new() }.stops_change());
     }
 }

@@ -1,7 +1,5 @@
 //! Records and their certificates as JSON.
 
-use std::borrow::Cow;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::model::records::{Certificate, Proof, Record, RecordSet, SignedTime};
@@ -11,7 +9,9 @@ use utoipa::ToSchema;
 use wire::records::RecordWithProof;
 
 use crate::directory::parse_genesis;
+use crate::kinds::RecordState;
 use crate::paging::SinceView;
+use crate::typed::Typed;
 
 /// A record with its certificate.
 // Files of later releases may have more fields, so unknown ones are ignored. Every field that can be null must be present
@@ -25,7 +25,8 @@ pub struct RecordView {
     /// Sequence number of the record.
     pub sequence: u64,
     /// `ordered`, `signed` or `refused`.
-    pub state: String,
+    #[schema(value_type = String)]
+    pub state: Typed<RecordState>,
     /// Number of the record's batch. It is absent once the record is sealed, because the certificate contains it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<u64>,
@@ -231,7 +232,7 @@ impl RecordView {
             digest: sealed.record.digest().to_string(),
             author: sealed.record.author().to_string(),
             sequence: sealed.proof.sequence(),
-            state: sealed.proof.verdict.name().into(),
+            state: RecordState::of(&sealed.proof.verdict).into(),
             batch: None,
             unsealed_reason: None,
             ordered_ms: sealed.ordered_ms,
@@ -279,7 +280,8 @@ pub struct Submitted {
     /// Number of the record's batch.
     pub batch: u64,
     /// `ordered`, `signed` or `refused`.
-    pub state: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub state: Typed<RecordState>,
     /// Proof of the verdict; null until the record is sealed.
     pub certificate: Option<CertificateView>,
     /// Points that the author has paid, once, and also for a refused record. Null if it is not known: for a repetition

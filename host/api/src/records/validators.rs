@@ -97,7 +97,8 @@ pub struct ValidatorView {
 #[serde(deny_unknown_fields)]
 pub struct AddValidator {
     /// Public key of the validator, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// gRPC address at which other validators and followers reach it, `host:port`.
     pub address: String,
     /// Display name. If it is empty, a validator of the set keeps its name.
@@ -152,7 +153,8 @@ pub struct SetsBody {
 #[serde(deny_unknown_fields)]
 pub struct EvidenceBody {
     /// Public key of the validator, 64 hex digits.
-    pub validator: String,
+    #[schema(value_type = String)]
+    pub validator: Typed<NodeId>,
     /// The first attestation.
     pub one: AttestedBody,
     /// The second attestation.

@@ -91,10 +91,12 @@ pub struct Bans {
 pub struct BanBody {
     /// Public key of the member, 64 hex digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Public keys of several members, at most 10,000. All are banned, or none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub nodes: Option<Vec<String>>,
+    #[schema(value_type = Option<Vec<String>>)]
+    pub nodes: Option<Vec<Typed<NodeId>>>,
     /// Length of the ban in rounds, from the last settled one.
     #[schema(minimum = 1)]
     pub rounds: u64,
@@ -110,11 +112,14 @@ pub struct BanBody {
 #[serde(deny_unknown_fields)]
 pub struct LiftBody {
     /// Public key of a member.
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Public keys of several members.
-    pub nodes: Option<Vec<String>>,
+    #[schema(value_type = Option<Vec<String>>)]
+    pub nodes: Option<Vec<Typed<NodeId>>>,
     /// Digest of a policy: lifts the bans and suspensions that it decided.
-    pub policy: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub policy: Option<Typed<Digest>>,
     /// With `policy`: the first round of its decisions to lift.
     pub since: Option<u64>,
     /// Reason for the change log, at most 200 characters.

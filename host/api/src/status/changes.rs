@@ -15,6 +15,55 @@ use crate::typed::Typed;
 /// The values of `topic` in a change.
 pub const CHANGE_TOPICS: [&str; 6] = ["policies", "settings", "nodes", "points", "access", "cluster"];
 
+kernel::named_enum! {
+    /// The `kind` of a change.
+    pub enum ChangeKind {
+        Activation = "activation",
+        Admission = "admission",
+        Approved = "approved",
+        Approvers = "approvers",
+        AutomaticRollback = "automatic_rollback",
+        Ban = "ban",
+        Batch = "batch",
+        Builtin = "builtin",
+        Cancelled = "cancelled",
+        Class = "class",
+        Compensation = "compensation",
+        Deductions = "deductions",
+        Endpoint = "endpoint",
+        Expulsion = "expulsion",
+        FeatureLevel = "feature_level",
+        FilePolicy = "file_policy",
+        Forgery = "forgery",
+        KeyReplaced = "key_replaced",
+        Labels = "labels",
+        Lift = "lift",
+        List = "list",
+        Maintenance = "maintenance",
+        MovesAccepted = "moves_accepted",
+        Objection = "objection",
+        Operator = "operator",
+        Other = "other",
+        Owner = "owner",
+        Page = "page",
+        PayPause = "pay_pause",
+        Payout = "payout",
+        Presence = "presence",
+        Records = "records",
+        Removal = "removal",
+        Request = "request",
+        Restore = "restore",
+        Rollback = "rollback",
+        Setting = "setting",
+        Shadow = "shadow",
+        Staged = "staged",
+        Super = "super",
+        Time = "time",
+        Token = "token",
+        Validator = "validator",
+    }
+}
+
 /// An entry of the change log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChangeView {
@@ -55,7 +104,8 @@ pub struct ChangeView {
     /// Settings: `setting`. Nodes: `ban`, `lift`, `objection`, `removal`, `class`, `endpoint`, `admission`, `expulsion`,
     /// `key_replaced`, `maintenance`. Points: `compensation`, `payout`. Access: `operator`, `token`, `request`. Cluster:
     /// `super`, `validator`, `presence`, `batch`, `forgery`, `time`, `feature_level`, `restore`, `other`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<ChangeKind>,
     /// Whether this is only bookkeeping of a super that starts or reads its config file.
     pub routine: bool,
     /// The slot of a change of policies; otherwise null.

@@ -6,11 +6,12 @@ use super::health::Conditions;
 use super::node::{GroupStatus, OwnStatus, Status};
 use crate::json::to_json;
 use crate::members::{Lists, NodeState, UptimeShare};
+use crate::typed::Typed;
 
 /// The status of a node with this role. It has the fields of all roles.
 fn status_of(role: &'static str) -> Value {
     let mut status = to_json(&Status {
-        role: role.into(),
+        role: Typed::read(role.into()),
         group: Some(GroupStatus::default()),
         own: Some(OwnStatus::default()),
         ..Status::default()

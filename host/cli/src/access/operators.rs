@@ -2,8 +2,8 @@
 
 use api::access::{AddOperator, OperatorView, WhoAmI};
 use api::change::{Changed, Reason};
+use api::op;
 use api::problem::Code;
-use api::status::Status;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use commands::client::{ApiClient, decode, is_outcome_unknown};
@@ -17,7 +17,6 @@ use commands::text::{
     Columns, NONE, check_output_keeps_token, field, format_duration, format_utc, note, pairs, pluralize, print_new_key,
     time,
 };
-use http::Method;
 use kernel::base::text::trim_copied;
 use kernel::model::access::OperatorRole;
 use kernel::rules::access::operators::Validity;
@@ -25,7 +24,6 @@ use kernel::{Digest, is_name};
 use rest::access::generate_token;
 use serde_json::{Value, json};
 
-const OPERATORS: &str = "/v1/operators";
 /// A token that ends less than this before the requested time was not shortened, because the supers' clocks differ.
 const CLOCK_MARGIN_MS: u64 = 10_000;
 
@@ -45,11 +43,11 @@ impl Operators {
         match self {
             Self::Add(add) => add.run().await,
             Self::List(connection) => {
-                connection.output.show(&connection.operator_api()?.get(OPERATORS).await?, list_text)
+                connection.output.show(&connection.operator_api()?.get(op::Operators).await?, list_text)
             }
             Self::Revoke(revoke) => revoke.run().await,
             Self::Whoami(connection) => {
-                connection.output.show(&connection.node_api_with_any_rights()?.get("/v1/whoami").await?, whoami_text)
+                connection.output.show(&connection.node_api_with_any_rights()?.get(op::WhoAmI).await?, whoami_text)
             }
         }
     }
@@ -96,12 +94,12 @@ impl Add {
 
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
-        let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
+        let body = AddOperator { name, role: role.into(), digest: digest.into(), valid_ms: valid, reason };
         if is_renewal {
             return renew(&api, &body, &token, connection.output.output).await;
         }
 
-        let answer = api.send(Method::POST, OPERATORS, &body).await?;
+        let answer = api.send(op::AddOperator, &body).await?;
         note(&added_text(&decode(&answer)?));
         let hint = "the token is lost; on a super's machine, revoke the name and add it again, with --config";
         let printed = connection.output.print_new_key(&with_token(answer, &token), |_| format!("{token}\n"));
@@ -111,7 +109,7 @@ impl Add {
 
 /// Prints the new token before the request that ends the old one, so that a lost output locks nobody out.
 async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format) -> Result<(), Failure> {
-    let now_ms = api.read::<Status>("/v1/status").await?.time_ms;
+    let now_ms = api.read(op::Status).await?.time_ms;
     let text = match format {
         Format::Table => format!("{token}\n"),
         Format::Json => format!("{:#}\n", with_token(json!(preview_renewal(api, body, now_ms).await?), token)),
@@ -121,7 +119,7 @@ async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format)
         ..failure
     })?;
 
-    let answer = api.send(Method::POST, OPERATORS, body).await.map_err(renewal_failure)?;
+    let answer = api.send(op::AddOperator, body).await.map_err(renewal_failure)?;
     let renewed = decode(&answer)?;
     note(&added_text(&renewed));
     note("your old token is no longer valid");
@@ -145,7 +143,7 @@ fn shortening_warning(renewed: &OperatorView, asked_ms: Option<u64>, now_ms: u64
 
 /// The answer that a renewal would get at this moment, by the super's clock.
 async fn preview_renewal(api: &ApiClient, body: &AddOperator, now_ms: Option<u64>) -> Result<OperatorView, Failure> {
-    let all = api.read::<api::access::Operators>(OPERATORS).await?.operators;
+    let all = api.read(op::Operators).await?.operators;
     let now_ms =
         now_ms.ok_or_else(|| Failure::plain("the super does not tell its time, so your token was not renewed"))?;
 
@@ -166,7 +164,7 @@ fn with_token(mut operator: Value, token: &str) -> Value {
 }
 
 async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
-    let client: WhoAmI = api.read("/v1/whoami").await?;
+    let client: WhoAmI = api.read_part(op::WhoAmI).await?;
     Ok(client.name.as_deref() == Some(name))
 }
 
@@ -211,7 +209,7 @@ impl Revoke {
     async fn run(self) -> Result<(), Failure> {
         let Self { name, reason, confirm, connection } = self;
         let api = connection.operator_api()?;
-        let operators: api::access::Operators = api.read(OPERATORS).await?;
+        let operators: api::access::Operators = api.read(op::Operators).await?;
         let warning = if is_own_name(&api, &name).await? {
             "This is your own token, so you will be locked out; `pingward operators add` renews it without a revocation. "
         } else {
@@ -226,8 +224,8 @@ impl Revoke {
                 pluralize(&others, "operator", "operators")
             ),
         };
-        let route = format!("{OPERATORS}/{name}");
-        connection.send_change(&api, (Method::DELETE, &route), &Reason { reason }, message).await
+        let call = op::RevokeOperator(name.clone());
+        connection.send_change(&api, call, &Reason { reason }, message).await
     }
 }
 
@@ -309,7 +307,7 @@ mod tests {
     fn operator(name: &str, expires_ms: Option<u64>) -> OperatorView {
         OperatorView {
             name: name.into(),
-            role: "auditor".into(),
+            role: OperatorRole::Auditor.into(),
             added_ms: 0,
             expires_ms,
             expired: expires_ms.is_some(),
@@ -347,7 +345,7 @@ bob    auditor  1970-01-01 00:00:00Z  1970-01-01 00:01:00Z  no     -
 
     #[test]
     fn whoami_distinguishes_a_name_the_admin_and_nobody() {
-        let admin = WhoAmI { role: Some("admin".into()), ..WhoAmI::default() };
+        let admin = WhoAmI { role: Some(OperatorRole::Admin.into()), ..WhoAmI::default() };
         assert!(whoami_text(&admin).starts_with("name     - (the node's admin socket or admin token)\n"));
         check(
             &whoami_text(&WhoAmI { name: Some("alice".into()), ..admin }),

@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 
 use api::access::{IssuePermit, PermitRole, PermitView, Permits, RevokePermit};
+use api::change::Changed;
 use api::directory::Directory;
-use api::status::Status;
+use api::op;
 use api::text::format_utc;
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
@@ -16,13 +17,11 @@ use commands::options::terms::TermsOptions;
 use commands::options::values::{optional_reason, role};
 use commands::text::{Columns, check_output_keeps_token, field, note, pluralize, short, time};
 use config::{PeerAddress, Role};
-use http::Method;
 use kernel::Digest;
 use kernel::base::limits::INVITATION_USES;
 use kernel::base::text::trim_copied;
 use kernel::model::access::TrustedRole;
 use net::joining::token::{JoinToken, new_secret};
-use serde::de::IgnoredAny;
 use serde_json::json;
 
 use crate::members::keys::terms_list;
@@ -92,7 +91,7 @@ impl Token {
             Self::Create(create) => create.run().await,
             Self::Revoke(revoke) => revoke.run().await,
             Self::List(connection) => {
-                connection.output.show(&connection.operator_api()?.get("/v1/permits").await?, list_text)
+                connection.output.show(&connection.operator_api()?.get(op::Permits).await?, list_text)
             }
         }
     }
@@ -141,18 +140,18 @@ impl Create {
             let digest = Digest::of(&token.secret).to_string();
             let valid_ms = valid_for.unwrap_or(DEFAULT_VALID_MS);
             let body = IssuePermit {
-                digest,
+                digest: digest.into(),
                 role: permit_role,
                 valid_ms,
                 uses,
                 class,
-                owner,
+                owner: owner.map(Into::into),
                 endpoint,
                 server_name,
                 declare_public: publicity.declare_public,
                 reason,
             };
-            api.send(Method::POST, "/v1/permits", &body).await?;
+            api.send(op::IssuePermit, &body).await?;
 
             let issued = permit.insert(find_permit(&api, &body.digest).await?);
             note(&issued_text(issued));
@@ -193,9 +192,9 @@ impl Revoke {
         let digest = find_permit(&api, &named).await?.digest;
         self.confirm.ask(&format!("Revoke the token {}? This cannot be undone.", id_of(&digest)))?;
 
-        let body = RevokePermit { digest: digest.to_string(), reason: self.reason };
-        let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
-        self.connection.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
+        let body = RevokePermit { digest: digest.as_str().into(), reason: self.reason };
+        let message = |_: &Changed| format!("revoked the token {}", id_of(&digest));
+        self.connection.send_change(&api, op::RevokePermit, &body, message).await
     }
 }
 
@@ -203,7 +202,7 @@ impl Revoke {
 async fn needs_invitation(api: &ApiClient) -> Result<bool, Failure> {
     let directory = read_directory(api).await?;
     let is_on_loopback = directory.super_addresses().iter().all(PeerAddress::is_loopback);
-    Ok(match api.read::<Status>("/v1/status").await?.group {
+    Ok(match api.read(op::Status).await?.group {
         Some(group) => group.closed && !(is_on_loopback && group.admits_loopback),
         None => directory.closed && !is_on_loopback,
     })
@@ -236,7 +235,7 @@ async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure>
 }
 
 async fn read_directory(api: &ApiClient) -> Result<Directory, Failure> {
-    let envelope = api.get("/v1/directory").await?.to_string();
+    let envelope = api.get(op::Directory).await?.to_string();
     Directory::open(envelope.as_bytes()).map(|(directory, _)| directory).map_err(|_| no_directory(api))
 }
 
@@ -245,7 +244,7 @@ fn no_directory(api: &ApiClient) -> Failure {
 }
 
 async fn find_permit(api: &ApiClient, digest: &str) -> Result<PermitView, Failure> {
-    let answer: Permits = api.read("/v1/permits").await?;
+    let answer: Permits = api.read(op::Permits).await?;
     let permit = answer.permits.into_iter().find(|permit| id_of(&permit.digest) == id_of(digest));
     permit.ok_or_else(|| {
         Failure::new("there is no such token, or it has expired", "`pingward token list` shows the valid ones")
@@ -269,9 +268,9 @@ mod tests {
     use crate::testing::{KEY, check};
 
     fn permits() -> Vec<PermitView> {
-        let validator = PermitView { digest: KEY.into(), role: "validator".into(), ..PermitView::default() };
+        let validator = PermitView { digest: KEY.into(), role: TrustedRole::Validator.into(), ..PermitView::default() };
         let terms = TermsView { class: Some(2), owner: Some("ee".into()), ..TermsView::default() };
-        let role = "follower".into();
+        let role = TrustedRole::Follower.into();
         let used_by = Some(KEY.into());
         vec![PermitView { role, used_by, uses: Some(12), used: Some(3), terms, ..validator.clone() }, validator]
     }

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use api::approvals::ApproversView;
 use api::change::Reason;
+use api::op;
 use api::payload::{ApproverKey, ApproversPayload};
 use api::problem::Code;
 use clap::builder::PossibleValuesParser;
@@ -14,13 +14,11 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{public_key, reason};
 use commands::text::note;
-use http::Method;
 use kernel::base::limits::APPROVERS;
 use kernel::model::approvals::{Approver, Scope};
 
 use crate::access::operators::holder_name;
 
-const ROUTE: &str = "/v1/approvers";
 /// The value of `--require` that every list includes.
 const POLICIES: &str = "policies";
 
@@ -117,10 +115,10 @@ impl Approvers {
             }
             Some(ApproversChange::None(signatures)) => signatures.send(0, &[], Some(Vec::new())).await,
             Some(ApproversChange::Reset(Reset { reason, connection })) => {
-                let answer = connection.operator_api()?.send(Method::DELETE, ROUTE, &Reason { reason }).await?;
+                let answer = connection.operator_api()?.send(op::ResetApprovers, &Reason { reason }).await?;
                 connection.output.show(&answer, approvers_text)
             }
-            None => self.source.output().show(&self.source.api()?.get(ROUTE).await?, approvers_text),
+            None => self.source.output().show(&self.source.api()?.get(op::Approvers).await?, approvers_text),
         }
     }
 }
@@ -138,7 +136,7 @@ impl Signatures {
                 let hint = "add --next-version N; `pingward policy approvers` shows it, and the first list has 1";
                 return Err(Failure::usage("without a connection, the number of the new list is unknown", hint));
             }
-            None => api.read::<ApproversView>(ROUTE).await?.next_version,
+            None => api.read(op::Approvers).await?.next_version,
         };
 
         // Replacing a key must not end a protection by accident.
@@ -148,12 +146,12 @@ impl Signatures {
                 note("this list requires approvals only for policies; --require names more");
                 Vec::new()
             }
-            None => api.read::<ApproversView>(ROUTE).await?.require,
+            None => api.read(op::Approvers).await?.require,
         };
         require.retain(|scope| scope != POLICIES);
 
         let signing = sign.context(&api).await?;
-        let entry = |approver: &Approver| ApproverKey { name: approver.name.clone(), key: approver.key.to_string() };
+        let entry = |approver: &Approver| ApproverKey { name: approver.name.clone(), key: approver.key.into() };
         let request = sign.prepare(&signing, &signers, |expires_ms| ApproversPayload {
             cluster: signing.cluster.to_string(),
             expires_ms,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use api::approvals::ChangeRequestDetail;
 use api::json::to_json;
+use api::op;
 use api::payload::ChangeApprovalPayload;
 use api::problem::Code;
 use clap::Args;
@@ -98,7 +99,7 @@ impl ApproveChange {
 }
 
 async fn read_request(api: &ApiClient, number: u64) -> Result<ChangeRequestDetail, Failure> {
-    match api.read(&format!("/v1/change-requests/{number}")).await {
+    match api.read(op::ChangeRequest(number)).await {
         Err(failure) if failure.has_code(Code::UnknownRequest) => {
             let message = format!("there is no request {number}: its change was made, or it has ended");
             Err(Failure::new(message, "`pingward policy approvers` lists the open ones")

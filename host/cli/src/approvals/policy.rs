@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::approvals::{ApprovalsView, ApproverView, ApproversView};
+use api::op;
 use api::payload::ApprovalPayload;
 use api::policies::PoliciesView;
 use api::problem::Code;
@@ -72,8 +73,8 @@ impl Approve {
         let payload = |expires_ms| ApprovalPayload {
             cluster: signing.cluster.to_string(),
             expires_ms,
-            slot: slot.name().into(),
-            policy: subject.policy.to_string(),
+            slot: slot.into(),
+            policy: subject.policy.into(),
         };
 
         match sign.send(&api, &signing, &signers, source.output, payload).await {
@@ -113,7 +114,7 @@ impl Subject {
             return failure;
         }
         // Without the list, the hint would claim that nothing is staged.
-        let Ok(policies) = api.read("/v1/policies").await else { return failure };
+        let Ok(policies) = api.read(op::Policies).await else { return failure };
         Failure { hint: Some(self.mismatch_hint(slot, &policies)), ..failure }
     }
 
@@ -138,13 +139,13 @@ impl Subject {
 
 /// The approvals of a policy that may not be staged; `None` if policies need no approval.
 pub async fn current_approvals(api: &ApiClient, slot: Slot, digest: &str) -> Result<Option<ApprovalsView>, Failure> {
-    let ApproversView { threshold, keys, .. } = api.read("/v1/approvers").await?;
+    let ApproversView { threshold, keys, .. } = api.read(op::Approvers).await?;
     if threshold == 0 {
         return Ok(None);
     }
 
-    let policies = api.read("/v1/policies").await?;
-    let known = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+    let policies = api.read(op::Policies).await?;
+    let known = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest.as_str() == digest);
     let unsigned = ApprovalsView { approved: false, threshold, signed: Vec::new(), missing: keys };
     Ok(Some(known.and_then(|policy| policy.approvals.clone()).unwrap_or(unsigned)))
 }

@@ -63,11 +63,8 @@ impl Pool {
         let output = self.source.output();
         let limit = output.limit(None, TERMINAL_ROWS);
         let api = self.source.api()?;
-        let route = self.selection.route();
-        let answer = match limit {
-            Some(size) => api.get_with(&route, &format!("sample={size}")).await?,
-            None => api.get(&route).await?,
-        };
+        let sample = limit.map(|size| format!("sample={size}")).unwrap_or_default();
+        let answer = api.get(self.selection.call().with(&sample)).await?;
         output.show(&answer, |pool| pool_text(pool, &self.selection))
     }
 }

@@ -1,13 +1,13 @@
 //! `nodes check`: asks a super for a spot check.
 
 use api::checks::NodeChecked;
+use api::op;
 use clap::Args;
 use commands::client::decode;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::text::{name_or_key, sentence, short, time};
-use http::Method;
 use kernel::model::checks::CheckOutcome;
 
 /// Check a node's service now, and update the pool
@@ -32,7 +32,7 @@ impl CheckNode {
         let output = self.connection.output;
         let node = resolve::node(&api, &self.node).await?;
 
-        let answer = api.send(Method::POST, &format!("/v1/nodes/{node}/check"), &()).await?;
+        let answer = api.send(op::CheckNode(node), &()).await?;
         output.show(&answer, text)?;
         verdict(&decode(&answer)?)
     }

@@ -1,4 +1,5 @@
 use commands::client::decode;
+use serde_json::json;
 
 use super::*;
 

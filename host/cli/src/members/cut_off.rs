@@ -2,7 +2,10 @@
 //!
 //! Many whole files have no final line end either. So such a file is refused only if its last row loses something.
 
-use api::members::{ListChange, ListSynced, NodeDetail};
+use api::kinds::LabelEffect;
+use api::members::{ListChange, ListSynced};
+use api::op;
+use api::operation::Call;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::base::plain;
@@ -17,7 +20,7 @@ const SHOWN_BYTES: usize = 200;
 
 /// Fails if the last row lacks the cell of a label, or if its last cell is only the beginning of the stored value.
 pub async fn check_end(api: &ApiClient, preview: &ListSynced, file: &ListFile) -> Result<(), Failure> {
-    let removals = preview.label_changes.iter().filter(|change| change.kind == "removed");
+    let removals = preview.label_changes.iter().filter(|change| change.kind == LabelEffect::Removed);
     let lost: Vec<&String> = removals.map(|change| &change.key).filter(|key| file.cut_off_keys.contains(key)).collect();
     if !lost.is_empty() {
         let message = format!("the file ends within its last row, which has no cell for {}", names(&lost));
@@ -29,7 +32,7 @@ pub async fn check_end(api: &ApiClient, preview: &ListSynced, file: &ListFile) -
     let Ok(url) = Endpoint::parse_url(&row.url, "").map(|endpoint| endpoint.to_string()) else { return Ok(()) };
     let Some(change) = earlier_member(&preview.changes, cell, &url) else { return Ok(()) };
 
-    let mut stored = api.read::<NodeDetail>(&format!("/v1/nodes/{}", change.node)).await?.node;
+    let mut stored = api.read(Call::by_text::<op::Node>(&change.node)).await?.node;
     let (written, stored) = match cell {
         LastCell::Url => (url, stored.endpoint),
         LastCell::Id => (row.id.clone().unwrap_or_default(), stored.list.map(|list| list.id)),

@@ -2,6 +2,7 @@
 
 use api::change::Changed;
 use api::members::{AdmitBody, ExpelBody, KeyView, TermsView};
+use api::op;
 use clap::Args;
 use commands::client::pages::List;
 use commands::failure::Failure;
@@ -12,7 +13,6 @@ use commands::options::resolve;
 use commands::options::terms::TermsOptions;
 use commands::options::values::{public_key, reason};
 use commands::text::{Columns, field, time};
-use http::Method;
 use kernel::NodeId;
 
 /// Let a key join a closed network without an invitation
@@ -39,11 +39,18 @@ impl Admit {
     pub async fn run(self) -> Result<(), Failure> {
         let Self { key, terms, reason, connection } = self;
         let api = connection.operator_api()?;
-        let route = format!("/v1/keys/{key}/admit");
+        let call = op::AdmitKey(key);
         let TermsOptions { class, owner, endpoint, server_name, publicity } = terms;
-        let body = AdmitBody { class, owner, endpoint, server_name, declare_public: publicity.declare_public, reason };
+        let body = AdmitBody {
+            class,
+            owner: owner.map(Into::into),
+            endpoint,
+            server_name,
+            declare_public: publicity.declare_public,
+            reason,
+        };
 
-        let answer = api.send(Method::POST, &route, &body).await?;
+        let answer = api.send(call, &body).await?;
         connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is admitted, or has joined already\n"),
             _ => format!("admitted {key}; it joins when it next connects\n"),
@@ -79,9 +86,9 @@ impl Expel {
         let name = resolve::label(&api, key).await;
         self.confirm.ask(&format!("Expel {name}? Only an admin can take this back."))?;
 
-        let route = format!("/v1/keys/{key}/expel");
+        let call = op::ExpelKey(key);
         let body = ExpelBody { reason: self.reason };
-        let answer = api.send(Method::POST, &route, &body).await?;
+        let answer = api.send(call, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is expelled already\n"),
             _ => format!("expelled {key}; only an admin can admit it again\n"),
@@ -107,7 +114,7 @@ impl Keys {
     pub async fn run(self) -> Result<(), Failure> {
         let filter = self.status.as_ref().map(|status| format!("&status={status}")).unwrap_or_default();
         let api = self.connection.operator_api()?;
-        let listing = Listing::new(List::new(&api, "/v1/keys", "keys").with(&filter), self.connection.output);
+        let listing = Listing::new(List::new(&api, op::Keys, "keys").with(&filter), self.connection.output);
         self.page.show(listing, |answer| keys_text(answer, self.status.as_deref())).await.map(drop)
     }
 }

@@ -28,7 +28,6 @@ use kernel::rules::members::list::rows::{InputRow, has_unchecked_scheme, intende
 
 use self::skipped::Reason;
 
-pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
 pub use self::skipped::unusable_rows;
 pub use commands::skipped_lines::SkippedLines;

@@ -2,6 +2,7 @@
 
 use api::change::Changed;
 use api::members::{AddMaintenanceBody, LiftMaintenanceBody, MaintenanceAdded};
+use api::op;
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
@@ -10,7 +11,6 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::{reason, time_ms};
 use commands::text::{pluralize, time};
-use http::Method;
 
 use crate::options::selection::{Bans, Keys, Selection};
 
@@ -108,7 +108,7 @@ impl AddMaintenance {
             let verb = if dry_run { "this would declare" } else { "declared" };
             format!("{verb} maintenance for {} {window}", subject(&self.selection, answer.changed))
         };
-        self.connection.send_change(&api, (Method::POST, "/v1/maintenance/add"), &body, message).await
+        self.connection.send_change(&api, op::AddMaintenance, &body, message).await
     }
 }
 
@@ -148,7 +148,7 @@ impl LiftMaintenance {
             let verb = if dry_run { "this would end" } else { "ended" };
             format!("{verb} the operators' maintenance of {}", subject(&self.selection, answer.changed))
         };
-        self.connection.send_change(&api, (Method::POST, "/v1/maintenance/lift"), &body, message).await
+        self.connection.send_change(&api, op::LiftMaintenance, &body, message).await
     }
 }
 

@@ -1,6 +1,7 @@
 //! `pingward outages`: shows when nodes did not serve, and why.
 
 use api::members::{NodeOutage, OutageList};
+use api::op;
 use clap::Args;
 use commands::client::pages::List;
 use commands::client::query_parameters;
@@ -51,7 +52,7 @@ impl Outages {
         ]);
 
         let api = self.source.api()?;
-        let list = List::new(&api, "/v1/outages", "outages").with(&query);
+        let list = List::new(&api, op::Outages, "outages").with(&query);
         self.page.show(Listing::new(list, self.source.output()), outages_text).await.map(drop)
     }
 }

@@ -1,5 +1,6 @@
 //! `queue`: shows the order in which the last settled round pinged the followers.
 
+use api::op;
 use clap::Args;
 use commands::client::pages::List;
 use commands::failure::Failure;
@@ -24,7 +25,7 @@ pub struct Queue {
 impl Queue {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.source.api()?;
-        let list = List::new(&api, "/v1/followers/queue", "queue");
+        let list = List::new(&api, op::Queue, "queue");
         self.page.show(Listing::new(list, self.source.output()), queue_text).await.map(drop)
     }
 }

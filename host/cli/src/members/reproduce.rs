@@ -5,6 +5,7 @@ use std::path::Path;
 
 use api::json::to_json_text;
 use api::members::explanation::Explanation;
+use api::op;
 use api::policies::{InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use api::problem::Code;
 use api::typed::Typed;
@@ -67,8 +68,7 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
 }
 
 async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, Failure> {
-    let page =
-        async |skip: usize| api.read::<InputsView>(&format!("/v1/rounds/{round}/inputs?slot={slot}&skip={skip}")).await;
+    let page = async |skip: usize| api.read(op::Inputs(round).with(&format!("slot={slot}&skip={skip}"))).await;
     let mut inputs = page(0).await?;
     while inputs.members.len() < inputs.population {
         let members = page(inputs.members.len()).await?.members;
@@ -83,7 +83,7 @@ async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, 
         component.extend_from_slice(piece);
         Ok(())
     };
-    api.download(&format!("/v1/rounds/{round}/component?slot={slot}"), &mut append).await?;
+    api.download(op::RoundComponent(round).with(&format!("slot={slot}")), &mut append).await?;
 
     Ok(RecordedCall { inputs, component: STANDARD.encode(component) })
 }

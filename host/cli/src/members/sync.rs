@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use api::members::{ListRowBody, ListSynced, Lists, SyncListBody};
+use api::op;
 use api::problem::Code;
 use clap::Args;
 use commands::client::{ApiClient, decode, is_outcome_unknown};
@@ -14,7 +15,6 @@ use commands::options::publicity::PublicityOptions;
 use commands::options::values::{name, reason};
 use commands::skipped_lines::SkippedLines;
 use commands::text::{Columns, field, pluralize, sentence};
-use http::Method;
 use kernel::base::plain;
 use kernel::model::members::labels::WEIGHT;
 use serde_json::Value;
@@ -132,7 +132,7 @@ impl SyncList {
         self.confirm.ask(&format!("Change the list `{}`: {}?", self.list, counts(&preview.synced)))?;
 
         body.dry_run = false;
-        body.preview_digest = Some(preview.synced.preview_digest);
+        body.preview_digest = Some(preview.synced.preview_digest.into());
         let mut done = self.send(&api, &body, &file).await.map_err(|failure| {
             let hint =
                 "the sync may have been applied; it is safe to run it again, and a long list is fastest at the leader";
@@ -158,7 +158,7 @@ impl SyncList {
             return Ok(BTreeSet::new());
         }
 
-        let Lists { lists, mut policy_label_keys, .. } = api.read("/v1/lists").await?;
+        let Lists { lists, mut policy_label_keys, .. } = api.read(op::Lists).await?;
         // The weight is always chosen. Here it means that the list has weights, which an empty column must not remove.
         policy_label_keys.remove(WEIGHT);
         let present = lists.into_iter().filter(|list| list.name == self.list).flat_map(|list| list.label_keys);
@@ -184,7 +184,7 @@ impl SyncList {
     }
 
     async fn send(&self, api: &ApiClient, body: &SyncListBody, file: &ListFile) -> Result<Outcome, Failure> {
-        let mut json = api.send(Method::PUT, &format!("/v1/lists/{}", self.list), body).await?;
+        let mut json = api.send(op::SyncList(self.list.clone()), body).await?;
         let synced = decode::<ListSynced>(&json)?;
         let mut skipped = file.skipped.clone();
         for group in &synced.skipped {
@@ -291,6 +291,7 @@ fn summary(synced: &ListSynced) -> String {
 #[cfg(test)]
 mod tests {
     use api::members::ListChange;
+    use api::typed::Typed;
 
     use super::*;
     use crate::testing::{KEY, check};
@@ -298,7 +299,7 @@ mod tests {
     #[test]
     fn many_new_members_do_not_hide_a_dropped_one() {
         let change = |(kind, name): (&'static str, &str)| ListChange {
-            kind: kind.into(),
+            kind: Typed::read(kind.into()),
             node: KEY.into(),
             name: Some(name.into()),
             url: format!("http://{name}"),

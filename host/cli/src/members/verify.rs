@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::change::Changed;
 use api::json::to_json;
 use api::members::{FirstOwnerBody, NodeDetail};
+use api::op;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
@@ -13,7 +14,6 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{public_key, reason};
 use commands::text::{name_or_key, pairs, sentence};
-use http::Method;
 use kernel::NodeId;
 use kernel::base::limits::REASON_CHARS;
 use kernel::base::plain;
@@ -62,7 +62,7 @@ impl VerifyOwner {
         let api = self.connection.operator_api()?;
         let output = self.connection.output;
         let node = resolve::node(&api, &self.node).await?;
-        let detail: NodeDetail = api.read(&format!("/v1/nodes/{node}")).await?;
+        let detail: NodeDetail = api.read(op::Node(node)).await?;
         let name = name_or_key(detail.node.name.as_ref(), &detail.node.node);
         let (Some(_), Some(endpoint)) = (&detail.node.list, &detail.node.endpoint) else {
             let hint = "the owner of a follower sets an owner key with `pingward owner set`";
@@ -108,8 +108,8 @@ impl VerifyOwner {
         let mut answer = match detail.node.owner {
             Some(_) => to_json(&Changed::new(0)),
             None => {
-                let body = FirstOwnerBody { owner: owner.to_string(), reason };
-                api.send(Method::PUT, &format!("/v1/nodes/{node}/owner"), &body).await?
+                let body = FirstOwnerBody { owner: owner.into(), reason };
+                api.send(op::VerifyOwner(node), &body).await?
             }
         };
 

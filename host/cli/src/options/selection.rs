@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use api::members::NodeView;
+use api::op;
 use api::standing::{BanView, MoveView};
+use api::typed::Typed;
 use clap::Args;
 use commands::client::pages::List;
 use commands::client::{ApiClient, query_parameters};
@@ -12,6 +14,7 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::output::OutputOptions;
 use commands::options::resolve;
 use commands::text::{Columns, field, name_or_key, pluralize, short, time};
+use kernel::NodeId;
 use kernel::base::limits::SELECTED_NODES;
 use kernel::model::members::LabelFilter;
 
@@ -48,8 +51,8 @@ pub(crate) enum Bans {
 /// The selected nodes, as the fields of a request.
 #[derive(Default)]
 pub(crate) struct Keys {
-    pub node: Option<String>,
-    pub nodes: Option<Vec<String>>,
+    pub node: Option<Typed<NodeId>>,
+    pub nodes: Option<Vec<Typed<NodeId>>>,
 }
 
 impl Selection {
@@ -67,7 +70,7 @@ impl Selection {
         question: impl FnOnce(&str) -> String,
     ) -> Result<Keys, Failure> {
         if let Some(name) = self.only_name() {
-            return Ok(Keys { node: Some(resolve::node(api, name).await?.to_string()), nodes: None });
+            return Ok(Keys { node: Some(resolve::node(api, name).await?.into()), nodes: None });
         }
 
         let nodes = self.find(api).await?;
@@ -86,14 +89,14 @@ impl Selection {
         }
 
         // The request names the nodes of the preview, so a node that gets the label meanwhile is not changed.
-        Ok(Keys { node: None, nodes: Some(nodes.into_iter().map(|node| node.node.into()).collect()) })
+        Ok(Keys { node: None, nodes: Some(nodes.into_iter().map(|node| node.node).collect()) })
     }
 
     async fn find(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
         let label = LabelFilter::parameter(&self.label);
         let nodes = if label.is_some() || self.list.is_some() {
-            let list = List::new(api, "/v1/nodes", "nodes")
-                .with(&query_parameters(&[("label", &label), ("list", &self.list)]));
+            let list =
+                List::new(api, op::Nodes, "nodes").with(&query_parameters(&[("label", &label), ("list", &self.list)]));
             list.read_all::<NodeView>().await?.0
         } else {
             resolve::nodes(api, &self.nodes).await?
@@ -131,7 +134,7 @@ async fn bans_by_operators(api: &ApiClient, nodes: &[NodeView]) -> Result<Vec<Mo
         }
         !sought.is_empty()
     };
-    List::new(api, "/v1/bans", "bans").read_back_while(take).await?;
+    List::new(api, op::Bans, "bans").read_back_while(take).await?;
     Ok(found)
 }
 
@@ -186,6 +189,8 @@ fn preview_text(nodes: &[NodeView]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kernel::Standing;
+
     use super::*;
 
     #[test]
@@ -194,7 +199,7 @@ mod tests {
         let node = |number: usize| NodeView {
             node: format!("{number:08}").into(),
             name: Some(format!("m{number}")),
-            standing: Some(if number < 20 { "good" } else { "suspended" }.into()),
+            standing: Some(if number < 20 { Standing::Good } else { Standing::Suspended }.into()),
             banned: number >= 20,
             ..NodeView::default()
         };

@@ -1,5 +1,6 @@
 //! The option `--from` of commands that undo what a policy has decided since a round or a time.
 
+use api::op;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::duration::duration_ms;
@@ -44,7 +45,7 @@ async fn first_round_since(api: &ApiClient, time_ms: u64) -> Result<u64, Failure
 
     while earlier < upper {
         let middle = earlier.midpoint(upper);
-        let page: api::rounds::Rounds = api.read(&format!("/v1/rounds?limit=1&after={middle}")).await?;
+        let page: api::rounds::Rounds = api.read(op::Rounds.with(&format!("limit=1&after={middle}"))).await?;
         match page.rounds.first() {
             Some(round) if round.time_ms < time_ms => earlier = round.round,
             next => {

@@ -1,7 +1,7 @@
 //! Converts durations, percentages and sizes to the numbers that the API takes.
 
+use api::op;
 use api::settings::SettingsView;
-use api::status::Status;
 use api::units::Unit;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -12,13 +12,13 @@ const INTERVAL: &str = "round.interval_ms";
 
 /// The length of the coming rounds.
 pub async fn interval_ms(api: &ApiClient) -> Result<u64, Failure> {
-    let SettingsView { settings, next, .. } = api.read("/v1/settings").await?;
+    let SettingsView { settings, next, .. } = api.read(op::Settings).await?;
     read_interval(next.as_ref().and_then(|next| next.settings.get(INTERVAL)).or_else(|| settings.get(INTERVAL)))
 }
 
 /// The length of the rounds in which a ban is counted. The cluster converts a ban when another length begins.
 pub async fn present_interval_ms(api: &ApiClient) -> Result<u64, Failure> {
-    read_interval(api.read::<SettingsView>("/v1/settings").await?.settings.get(INTERVAL))
+    read_interval(api.read(op::Settings).await?.settings.get(INTERVAL))
 }
 
 fn read_interval(value: Option<&Value>) -> Result<u64, Failure> {
@@ -33,7 +33,7 @@ pub async fn rounds_for(api: &ApiClient, ms: u64) -> Result<u64, Failure> {
 
 /// The last settled round.
 pub async fn settled_round(api: &ApiClient) -> Result<u64, Failure> {
-    Ok(api.read::<Status>("/v1/status").await?.round.unwrap_or_default())
+    Ok(api.read(op::Status).await?.round.unwrap_or_default())
 }
 
 /// The value of a setting as people write it.

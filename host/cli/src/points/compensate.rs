@@ -7,6 +7,7 @@ mod table;
 use std::path::PathBuf;
 
 use api::json::to_json;
+use api::op;
 use api::points::{CompensateBody, CompensateLine, Compensated, CompensationDryRun, DryRunLine};
 use api::problem::Code;
 use clap::Args;
@@ -16,8 +17,8 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve::Lookup;
 use commands::options::values::reason;
+use commands::text::sentences;
 use commands::text::{Columns, NONE, field, pluralize, short};
-use http::Method;
 use kernel::base::limits::APPROVAL_RECEIVERS;
 use kernel::rules::points::compensate::content_key;
 use kernel::{Compensation, Points, RoundId};
@@ -28,7 +29,6 @@ use crate::members::list_file::names;
 use crate::options::start::{Start, start};
 use file::Line;
 
-const ROUTE: &str = "/v1/compensations";
 const PAID_BEFORE: &str = "paid before";
 /// `--again` pays all lines of a file, also those that an earlier run of the same file has paid.
 const AGAIN_ADVICE: &str =
@@ -140,12 +140,11 @@ impl FilePayment {
         let count = pluralize(&payments.len(), "line", "lines");
         self.confirm.ask(&format!("Pay {points} in {count}{repeated}? This cannot be undone."))?;
 
-        let message = |answer: &Compensated| {
-            let points = pluralize(&answer.points, "point", "points");
-            format!("paid {points} in {}", pluralize(&answer.lines, "line", "lines"))
-        };
-        let paid = self.connection.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
-        paid.map_err(Self::with_payment_hint)
+        let answer = api.send(op::Compensate, &self.body(payments)).await.map_err(Self::with_payment_hint)?;
+        self.connection.output.show(&answer, |paid: &Compensated| {
+            let points = pluralize(&paid.points, "point", "points");
+            sentences(&format!("paid {points} in {}", pluralize(&paid.lines, "line", "lines")))
+        })
     }
 
     /// A compensation that the cluster refuses as a whole stays as it is, because fewer lines would have another key.
@@ -214,7 +213,7 @@ impl FilePayment {
         key: Option<String>,
     ) -> Result<CompensationDryRun, Failure> {
         let body = CompensateBody { key, dry_run: true, ..self.body(all.to_vec()) };
-        decode(&api.send(Method::POST, ROUTE, &body).await.map_err(Self::with_payment_hint)?)
+        decode(&api.send(op::Compensate, &body).await.map_err(Self::with_payment_hint)?)
     }
 
     /// Adds advice to the refusals that the operator can do something about.
@@ -251,7 +250,7 @@ impl FilePayment {
         let mut answer = if payments.is_empty() {
             to_json(&CompensationDryRun::default())
         } else {
-            api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments.clone()) }).await?
+            api.send(op::Compensate, &CompensateBody { dry_run: true, ..self.body(payments.clone()) }).await?
         };
         let preview: CompensationDryRun = decode(&answer)?;
         let warnings = if self.again && !payments.is_empty() {
@@ -313,7 +312,7 @@ impl FilePayment {
 
 fn request_body(payments: Vec<Compensation>, reason: &str, key: Option<String>) -> CompensateBody {
     let line = |Compensation { node, points, round, reason }| CompensateLine {
-        node: node.to_string(),
+        node: node.into(),
         points: points.0,
         round: round.0,
         reason: Some(reason),

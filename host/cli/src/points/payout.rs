@@ -7,6 +7,7 @@ mod returns;
 pub(crate) mod rows;
 mod sheet;
 
+use api::op;
 use api::points::{PayoutRowView, PayoutRows, PayoutTerms, PayoutView, PayoutWarning, Payouts};
 use api::problem::Problem;
 use clap::{Args, Subcommand};
@@ -17,7 +18,6 @@ use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, name_or_key, pairs, pluralize, sentence, time};
 use kernel::rules::points::payout::check_name;
 
-const ROUTE: &str = "/v1/payouts";
 /// The rows that a preview shows, so that it fits a terminal together with the question.
 const PREVIEW_ROWS: usize = 10;
 
@@ -38,13 +38,13 @@ impl Payout {
             Self::Export(command) => command.run().await,
             Self::List(List { source, page }) => {
                 let api = source.api()?;
-                let list = pages::List::new(&api, ROUTE, "payouts");
+                let list = pages::List::new(&api, op::Payouts, "payouts");
                 page.show(Listing::new(list, source.output()), list_text).await.map(drop)
             }
             Self::Return(command) => command.run().await,
             Self::Show(Show { name, search, sort, source, page }) => {
                 let api = source.api()?;
-                let list = pages::List::new(&api, format!("{ROUTE}/{name}/rows"), "rows");
+                let list = pages::List::new(&api, op::PayoutRows(name), "rows");
                 let listing = Listing::new(list.with(&query_parameters(&[("search", &search)])), source.output());
                 page.show(listing.sorted(sort.as_deref(), "name"), show_text).await.map(drop)
             }

@@ -1,5 +1,6 @@
 //! `rewards`: shows the points of all nodes.
 
+use api::op;
 use clap::Args;
 use commands::client::pages::List;
 use commands::failure::Failure;
@@ -29,7 +30,7 @@ pub struct Rewards {
 impl Rewards {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.source.api()?;
-        let listing = Listing::new(List::new(&api, "/v1/rewards", "rewards"), self.source.output());
+        let listing = Listing::new(List::new(&api, op::Rewards, "rewards"), self.source.output());
         self.page.show(listing.sorted(self.sort.as_deref(), "name"), rewards_text).await.map(drop)
     }
 }

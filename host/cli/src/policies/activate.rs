@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::change::EffectiveFrom;
+use api::op;
 use api::policies::{ActivateAllBody, ActivateBody, ActivatedPolicies, HandoverView, PoliciesView, StagedView};
 use api::problem::Code;
 use api::settings::SettingsView;
@@ -16,7 +17,6 @@ use commands::options::duration::duration_ms;
 use commands::options::values::reason;
 use commands::text::{field, note, sentences};
 use futures_util::future::select_all;
-use http::Method;
 use kernel::model::checks::CheckMode;
 use kernel::model::policies::Slot;
 use serde_json::{Value, json};
@@ -114,12 +114,12 @@ struct Effects {
 
 impl Effects {
     async fn read(api: &ApiClient, slot: Slot, digest: &str) -> Result<Self, Failure> {
-        let policies = api.read("/v1/policies").await?;
-        let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+        let policies = api.read(op::Policies).await?;
+        let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest.as_str() == digest);
         let details = policy.map(|policy| diff_lines(&policy.diff) + &signers_line(policy.approvals.as_ref()));
 
         let remark = if slot == Slot::Check {
-            format!("; {}", mode_text(&api.read("/v1/settings").await?))
+            format!("; {}", mode_text(&api.read(op::Settings).await?))
         } else {
             handover_text(policy.and_then(|policy| policy.handover.as_ref()))
         };
@@ -148,12 +148,12 @@ impl ActivationOptions {
         accept: AcceptOptions,
     ) -> Result<Activation, Failure> {
         let digest = staged.digest.as_str();
-        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let policies: PoliciesView = api.read(op::Policies).await?;
         let row = policies.slots.get(slot);
 
         // Another activation would clear the policy's faults. It is needed only to cancel another change.
         if row.scheduled.is_none()
-            && row.active.as_ref().is_some_and(|active| active.digest == digest)
+            && row.active.as_ref().is_some_and(|active| active.digest.as_str() == digest)
             && !has_waiting_edit(api).await?
         {
             let summary = format!("nothing changed: {digest} is already active in the {slot} slot");
@@ -213,21 +213,21 @@ impl ActivationOptions {
         // The answer for a single slot also counts the members that lose their memory.
         if let &[(slot, digest)] = policies {
             let body = ActivateBody { digest: digest.into(), round, emergency, reason };
-            let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
+            let sent = api.send(op::Activate(slot), &body).await;
             let answer = sent.map_err(|failure| with_approve_hint(failure, slot, digest))?;
             return Ok(Scheduled { round: decode::<EffectiveFrom>(&answer)?.round, answer });
         }
 
-        let digests = policies.iter().map(|(_, digest)| (*digest).to_owned()).collect();
+        let digests = policies.iter().map(|(_, digest)| (*digest).into()).collect();
         let body = ActivateAllBody { digests, round, emergency, reason, dry_run: false };
-        let answer = api.send(Method::POST, "/v1/policies/activate", &body).await?;
+        let answer = api.send(op::ActivateAll, &body).await?;
         Ok(Scheduled { round: decode::<ActivatedPolicies>(&answer)?.round, answer })
     }
 }
 
 /// Whether an edit of a config file may still replace an active policy.
 async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
-    let status: Status = api.read("/v1/status").await?;
+    let status: Status = api.read(op::Status).await?;
     let codes = [AlertCode::PolicyUnapproved, AlertCode::ConfigNotApplied].map(AlertCode::name);
     Ok(status.group.iter().flat_map(|group| &group.alerts).any(|alert| codes.contains(&&*alert.code)))
 }

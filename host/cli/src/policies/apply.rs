@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::json::to_json;
+use api::op;
 use api::policies::{PolicyConcern, StagedView};
 use api::problem::Code;
 use api::rounds::Rounds;
@@ -90,7 +91,7 @@ impl Apply {
         let policies: Vec<FilePolicy> = policies.collect::<Result<_, _>>()?;
 
         let mut plans = block_on(compare(&api, policies))?;
-        let settings = block_on(api.read("/v1/settings"))?;
+        let settings = block_on(api.read(op::Settings))?;
         let other_keys = OtherKeys::compare(&file, &settings, &self.connection.as_typed());
         if self.check {
             return self.report_differences(&plans, &other_keys);
@@ -189,9 +190,9 @@ impl Apply {
         let mut longest = Duration::ZERO;
         for plan in changes {
             let FilePolicy { slot, source, component } = &plan.policy;
-            let route = format!("/v1/policies/{slot}");
+            let call = op::Stage(*slot).into();
             let began = Instant::now();
-            let answer = Box::pin(upload::send(api, &route, component, &source.config, self.publicity)).await?;
+            let answer = Box::pin(upload::send(api, &call, component, &source.config, self.publicity)).await?;
             longest = longest.max(began.elapsed());
 
             let view: StagedView = decode(&answer)?;
@@ -244,7 +245,7 @@ async fn wait_unless_announced(api: &ApiClient, policies: &[(Slot, &str)], round
     let explain = |_: &Failure| note(&format!("note: the change was scheduled for round {round}"));
 
     // `/v1/status` would not do: a super that does not lead may answer it with an earlier round.
-    let newest: Rounds = api.read("/v1/rounds?limit=1").await.inspect_err(explain)?;
+    let newest: Rounds = api.read(op::Rounds.with("limit=1")).await.inspect_err(explain)?;
     if round > newest.rounds.last().map_or(0, |last| last.round) + NOTICE_ROUNDS {
         return Ok(false);
     }

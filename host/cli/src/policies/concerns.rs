@@ -2,7 +2,8 @@
 
 use api::json::to_json;
 use api::kinds::ConcernKind;
-use api::policies::{PolicyConcern, PolicyWarnings};
+use api::op;
+use api::policies::PolicyConcern;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::confirm::AcceptOptions;
@@ -43,7 +44,7 @@ pub fn confirm_policy(concerns: &[PolicyConcern], slot: Option<Slot>, accept: Ac
 
 /// Lets the super try a stored policy, and asks if anything speaks against it.
 pub async fn confirm_stored(api: &ApiClient, slot: Slot, digest: &str, accept: AcceptOptions) -> Result<(), Failure> {
-    let failure = match api.read::<PolicyWarnings>(&format!("/v1/policies/{slot}/warnings?digest={digest}")).await {
+    let failure = match api.read(op::PolicyWarnings(slot).with(&format!("digest={digest}"))).await {
         Ok(answer) => return confirm_policy(&answer.verdict.concerns, None, accept),
         // The change would fail for the same reason.
         Err(failure) if failure.is_unreachable() || failure.needs_encryption() || failure.is_refusal() => {

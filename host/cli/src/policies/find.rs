@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::op;
 use api::policies::{PoliciesView, PolicyView};
 use api::status::{ChangeView, Changes};
 use commands::client::ApiClient;
@@ -24,7 +25,7 @@ type Matches = BTreeMap<(Slot, String), String>;
 
 /// Returns the policy's slot and complete digest.
 pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), Failure> {
-    let policies = api.read("/v1/policies").await?;
+    let policies = api.read(op::Policies).await?;
     let by_digits = with_digits(&policies, text);
     let name = trim_copied(text).trim_start_matches("builtin:");
     let by_name = select(&policies, |policy| policy.name.as_deref() == Some(name));
@@ -35,7 +36,7 @@ pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), 
     let mut search = NameSearch { name, policies: &by_name, last_resorts: BTreeSet::new() };
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
-        let page: Changes = api.read(&format!("/v1/changes?topic=policies{position}")).await?;
+        let page: Changes = api.read(op::Changes.with(&format!("topic=policies{position}"))).await?;
         if let Some(found) = search.read_page(&page.changes)? {
             return Ok(found);
         }
@@ -120,6 +121,8 @@ impl NameSearch<'_> {
 
 #[cfg(test)]
 mod tests {
+    use api::typed::Typed;
+
     use super::*;
 
     /// Each entry of `log` has a kind, an author and a digest. The cluster has the policies `a` and `b`.
@@ -128,7 +131,13 @@ mod tests {
             let words: Vec<String> = entry.split(' ').map(Into::into).collect();
             let [kind, by, digest] = <[String; 3]>::try_from(words).unwrap();
             let reason = Some(if digest == "other" { "lenient" } else { "strict" }.into());
-            ChangeView { kind: kind.into(), by: by.into(), to: Some(digest), reason, ..ChangeView::default() }
+            ChangeView {
+                kind: Typed::read(kind.into()),
+                by: by.into(),
+                to: Some(digest),
+                reason,
+                ..ChangeView::default()
+            }
         };
 
         let policies = ["a", "b"].map(|digest| ((Slot::Ban, digest.into()), String::new())).into();

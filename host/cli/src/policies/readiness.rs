@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
+use api::op;
 use api::policies::{PoliciesView, PolicyView, ReplicaView};
 use api::problem::Code;
 use commands::client::ApiClient;
@@ -93,7 +94,8 @@ impl<'a> Progress<'a> {
 
     async fn refresh(&mut self) -> Result<(), Failure> {
         let answer = read_despite_election(self.api).await?;
-        let policy = policies_of_slot(&answer, self.slot).into_iter().find(|policy| policy.digest == self.digest);
+        let policy =
+            policies_of_slot(&answer, self.slot).into_iter().find(|policy| policy.digest.as_str() == self.digest);
         let policy = policy.ok_or_else(|| {
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
         })?;
@@ -130,7 +132,7 @@ pub async fn wait_until_active(api: &ApiClient, policies: &[(Slot, &str)]) -> Re
             let is_scheduled = row.scheduled.as_ref().is_some_and(|next| next.digest.as_deref() == Some(digest));
             if is_scheduled {
                 tokio::time::sleep(POLL_INTERVAL).await;
-            } else if row.active.as_ref().is_some_and(|active| active.digest == digest) {
+            } else if row.active.as_ref().is_some_and(|active| active.digest.as_str() == digest) {
                 break;
             } else {
                 let message = format!("the {slot} policy {digest} was cancelled or replaced");
@@ -144,7 +146,7 @@ pub async fn wait_until_active(api: &ApiClient, policies: &[(Slot, &str)]) -> Re
 async fn read_despite_election(api: &ApiClient) -> Result<PoliciesView, Failure> {
     let began = Instant::now();
     loop {
-        match api.read("/v1/policies").await {
+        match api.read(op::Policies).await {
             Err(failure) if failure.has_code(Code::NoLeader) && began.elapsed() < ELECTION_PATIENCE => {}
             result => return result,
         }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::op;
 use api::policies::PoliciesView;
 use clap::Args;
 use commands::failure::Failure;
@@ -35,7 +36,7 @@ impl RestoreFile {
     pub async fn run(self) -> Result<(), Failure> {
         let slot = self.slot;
         let api = self.connection.operator_api()?;
-        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let policies: PoliciesView = api.read(op::Policies).await?;
         let Some(active) = &policies.slots.get(slot).active else {
             let hint = "build the component again, or remove its section from the config";
             return Err(Failure::new(format!("the cluster has no active {slot} policy"), hint));

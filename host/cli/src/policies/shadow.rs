@@ -1,15 +1,14 @@
 //! `policy shadow`: runs a staged policy without effect, and shows how its decisions differ.
 
 use api::change::EffectiveFrom;
+use api::op;
 use api::policies::{ShadowBody, ShadowOf, ShadowView};
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, require_round_slot, slot};
 use commands::text::{Columns, field, pluralize, sentences, short};
-use http::Method;
 use kernel::model::policies::Slot;
-use serde::de::IgnoredAny;
 
 use super::activate::handover_text;
 use super::find::find_policy;
@@ -52,13 +51,11 @@ impl ShadowPolicy {
         match (named_slot, self.end) {
             (Ok(slot), true) => {
                 let body = ShadowBody { digest: None, reason: self.reason };
-                let message = |_: &IgnoredAny| format!("the {slot} slot has no shadow policy any more");
-                self.connection
-                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
-                    .await
+                let message = |_: &EffectiveFrom| format!("the {slot} slot has no shadow policy any more");
+                self.connection.send_change(&api, op::SetShadow(slot), &body, message).await
             }
             (Ok(slot), false) => {
-                let answer = api.get(&format!("/v1/policies/{slot}/shadow")).await?;
+                let answer = api.get(op::Shadow(slot)).await?;
                 self.connection.output.show(&answer, |answer: &ShadowOf| shadow_text(slot, answer.shadow.as_ref()))
             }
             (Err(_), true) => Err(Failure::usage(
@@ -68,10 +65,11 @@ impl ShadowPolicy {
             (Err(_), false) => {
                 let (slot, digest) = find_policy(&api, &self.what).await?;
                 require_round_slot(slot)?;
-                let policies = api.read("/v1/policies").await?;
-                let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+                let policies = api.read(op::Policies).await?;
+                let policy =
+                    policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest.as_str() == digest);
 
-                let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
+                let body = ShadowBody { digest: Some(digest.clone().into()), reason: self.reason };
                 let message = |answer: &EffectiveFrom| {
                     let from = field(&answer.round);
                     format!(
@@ -80,9 +78,7 @@ impl ShadowPolicy {
                         handover_text(policy.and_then(|policy| policy.handover.as_ref()))
                     )
                 };
-                self.connection
-                    .send_change(&api, (Method::POST, &format!("/v1/policies/{slot}/shadow")), &body, message)
-                    .await
+                self.connection.send_change(&api, op::SetShadow(slot), &body, message).await
             }
         }
     }

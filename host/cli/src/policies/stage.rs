@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use api::json::to_json;
 use api::kinds::Readiness;
+use api::op;
 use api::policies::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView};
 use api::problem::Code;
 use clap::Args;
@@ -115,7 +116,7 @@ impl Stage {
         component: Option<Vec<u8>>,
         input: Option<ConfigInput>,
     ) -> Result<(), Failure> {
-        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
+        let call = op::Stage(self.slot).with(if self.dry_run { "dry_run=true" } else { "" });
         let (component, config) = match (component, input) {
             (Some(component), Some(input)) => (component, whole_config(&input)?),
             (Some(component), None) => {
@@ -133,7 +134,7 @@ impl Stage {
                 let began = Instant::now();
                 if !self.dry_run
                     && let Some(answer) =
-                        Box::pin(upload::send_digest(&api, &route, &active.component, &config, self.publicity)).await?
+                        Box::pin(upload::send_digest(&api, &call, &active.component, &config, self.publicity)).await?
                 {
                     return Box::pin(self.finish(&api, answer, began.elapsed())).await;
                 }
@@ -156,7 +157,7 @@ impl Stage {
         }
 
         let began = Instant::now();
-        let answer = Box::pin(upload::send(&api, &route, &component, &config, self.publicity)).await?;
+        let answer = Box::pin(upload::send(&api, &call, &component, &config, self.publicity)).await?;
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| self.dry_run_text(answer));
         }
@@ -226,7 +227,7 @@ fn publicity_note(slot: Slot) -> String {
 }
 
 async fn active_policy(api: &ApiClient, slot: Slot) -> Result<PolicyView, Failure> {
-    let policies: PoliciesView = api.read("/v1/policies").await?;
+    let policies: PoliciesView = api.read(op::Policies).await?;
     policies.slots.get(slot).active.clone().ok_or_else(|| {
         Failure::usage(format!("the {slot} slot has no active policy"), "name a component file, or builtin:NAME")
     })

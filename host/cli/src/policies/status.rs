@@ -1,5 +1,6 @@
 //! `policy status`: shows the state of each policy on the supers and validators.
 
+use api::op;
 use api::policies::{PoliciesView, PolicyView};
 use clap::Args;
 use commands::failure::Failure;
@@ -20,7 +21,7 @@ pub struct Status {
 
 impl Status {
     pub async fn run(self) -> Result<(), Failure> {
-        let answer = self.source.api()?.get("/v1/policies").await?;
+        let answer = self.source.api()?.get(op::Policies).await?;
         self.source.output().show(&answer, status_text)
     }
 }

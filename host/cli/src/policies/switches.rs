@@ -1,6 +1,7 @@
 //! Reads from the change log how a slot's active policy has changed. The log also knows policies that the state has dropped.
 
-use api::status::{ChangeView, Changes, ReplacedPolicy};
+use api::op;
+use api::status::{ChangeKind, ChangeView, Changes, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::RoundId;
@@ -8,7 +9,7 @@ use kernel::model::policies::Slot;
 
 /// Most pages of the change log that are read.
 const MAX_PAGES: usize = 100;
-const KINDS: [&str; 3] = ["activation", "rollback", "automatic_rollback"];
+const KINDS: [ChangeKind; 3] = [ChangeKind::Activation, ChangeKind::Rollback, ChangeKind::AutomaticRollback];
 
 /// An activation or a rollback, as it was scheduled. It may have been cancelled since.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,12 +27,12 @@ pub struct PolicySwitch {
 
 impl PolicySwitch {
     fn of(change: ChangeView, slot: Slot) -> Option<Self> {
-        if change.slot != Some(slot.into()) || !KINDS.contains(&&*change.kind) {
+        if change.slot != Some(slot.into()) || !KINDS.into_iter().any(|kind| change.kind == kind) {
             return None;
         }
 
         let round = RoundId(change.round?);
-        let is_rollback = change.kind != "activation";
+        let is_rollback = change.kind != ChangeKind::Activation;
         let replaced = change.replaced.map(|policy| *policy);
         Some(Self { from: change.from?, to: change.to?, round, is_rollback, replaced })
     }
@@ -54,7 +55,7 @@ pub async fn read_switches(
     let mut switches = Vec::new();
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
-        let page: Changes = api.read(&format!("/v1/changes?topic=policies{position}")).await?;
+        let page: Changes = api.read(op::Changes.with(&format!("topic=policies{position}"))).await?;
         switches.extend(page.changes.into_iter().rev().filter_map(|change| PolicySwitch::of(change, slot)));
 
         let Some(previous) = page.links.previous.filter(|_| !switches.iter().any(&is_enough)) else {
@@ -75,8 +76,8 @@ mod tests {
     #[test]
     fn a_switch_has_its_first_round_and_belongs_to_its_slot() {
         let change = ChangeView {
-            kind: "activation".into(),
-            slot: Some("ban".into()),
+            kind: ChangeKind::Activation.into(),
+            slot: Some(Slot::Ban.into()),
             from: Some("old".into()),
             to: Some("new".into()),
             round: Some(12),

@@ -3,9 +3,12 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use api::op;
+use api::operation::Call;
 use api::policies::PoliciesView;
 use api::problem::Code;
 use commands::client::ApiClient;
+use commands::client::StageCall;
 use commands::failure::Failure;
 use commands::options::publicity::PublicityOptions;
 use commands::text::note;
@@ -27,12 +30,12 @@ type Part<'a> = (&'static str, &'a [u8]);
 /// Stages a component that the cluster has already. `None` if it has not.
 pub(super) async fn send_digest(
     api: &ApiClient,
-    route: &str,
+    call: &StageCall,
     component: &str,
     config: &str,
     publicity: PublicityOptions,
 ) -> Result<Option<Value>, Failure> {
-    match api.upload(route, &form(("component_digest", component.as_bytes()), config, publicity)).await {
+    match api.upload(call, &form(("component_digest", component.as_bytes()), config, publicity)).await {
         Err(failure) if failure.has_code(Code::BadForm) => Ok(None),
         answer => answer.map(Some),
     }
@@ -40,14 +43,14 @@ pub(super) async fn send_digest(
 
 pub(super) async fn send(
     api: &ApiClient,
-    route: &str,
+    call: &StageCall,
     component: &[u8],
     config: &str,
     publicity: PublicityOptions,
 ) -> Result<Value, Failure> {
     let digest = Digest::of(component);
     if !policy::compiles_quickly(component.len())
-        && let Some(answer) = send_digest(api, route, &digest.to_string(), config, publicity).await?
+        && let Some(answer) = send_digest(api, call, &digest.to_string(), config, publicity).await?
     {
         return Ok(answer);
     }
@@ -59,15 +62,15 @@ pub(super) async fn send(
 
     let parts = form(("component", component), config, publicity);
     tokio::select! {
-        answer = api.upload(route, &parts) => answer,
+        answer = api.upload(call, &parts) => answer,
         never = show_progress(api, digest) => match never {},
     }
 }
 
 pub(super) async fn download_component(api: &ApiClient, digest: &str) -> Result<Vec<u8>, Failure> {
     let api = api.clone();
-    let route = format!("/v1/history/components/{digest}");
-    let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
+    let call = Call::by_text::<op::HistoryComponent>(digest);
+    let download = tokio::task::spawn_blocking(move || fetch(&api, call));
     download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
 }
 
@@ -106,7 +109,7 @@ async fn show_progress(api: &ApiClient, component: Digest) -> Infallible {
 
 /// `None` unless the supers have a part of the component. If the super fails, the upload itself reports that.
 async fn stored_percent(api: &ApiClient, component: Digest) -> Option<u64> {
-    let policies: PoliciesView = api.read("/v1/policies").await.ok()?;
+    let policies: PoliciesView = api.read(op::Policies).await.ok()?;
     let upload = policies.uploads.iter().find(|upload| upload.component == component)?;
     Some(upload.received_bytes.saturating_mul(100).checked_div(upload.bytes)?.min(100))
 }

@@ -11,6 +11,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::op;
 use api::restore::StoredBackup;
 use clap::Args;
 use commands::client::ApiClient;
@@ -19,7 +20,6 @@ use commands::files::{Destination, Existing, Writer, is_standard};
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{field, note, pluralize};
-use http::Method;
 use jiff::Timestamp;
 use kernel::restore::backup::rotation::Grade;
 use serde_json::json;
@@ -77,10 +77,7 @@ pub struct Backup {
 
 impl Backup {
     pub async fn run(self) -> Result<(), Failure> {
-        let route = match self.read {
-            Some(level) => format!("/v1/cluster/backup?read={}", level.name()),
-            None => "/v1/cluster/backup".into(),
-        };
+        let call = op::Backup.with(&self.read.map(|level| format!("read={}", level.name())).unwrap_or_default());
         if self.keep.is_some() && is_standard(&self.file) {
             return Err(Failure::usage("--keep needs a folder", "name one instead of `-`"));
         }
@@ -97,7 +94,7 @@ impl Backup {
         let disk = Disk::of(destination.file(), data_dir.as_deref());
         let may_be_old = matches!(self.read, Some(ReadLevel::Local));
         let has_records = !self.no_records;
-        let job = Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records, may_be_old };
+        let job = Job { api: &api, call, destination: &destination, disk: &disk, has_records, may_be_old };
         let draft = Box::pin(job.write(folder.as_mut())).await.map_err(closed_pipe_fails)?;
         let Draft { writer, state, backup, mut records } = draft;
 
@@ -166,7 +163,7 @@ fn closed_pipe_fails(failure: Failure) -> Failure {
 
 /// Renews the age of the last backup. The file is good even if that fails, so a failure is only a warning.
 async fn report(api: &ApiClient, backup: &StoredBackup) {
-    let why = match timeout(REPORT_TIMEOUT, api.send(Method::POST, "/v1/cluster/backup/report", backup)).await {
+    let why = match timeout(REPORT_TIMEOUT, api.send(op::ReportBackup, backup)).await {
         Ok(Ok(_)) => return,
         Ok(Err(failure)) => failure.message,
         Err(_) => "no answer in time".into(),

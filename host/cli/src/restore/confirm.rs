@@ -1,6 +1,7 @@
 //! `pingward cluster confirm-restore`, and the text about what a restore has lost.
 
 use api::change::{Changed, Reason};
+use api::op;
 use api::problem::Code;
 use api::restore::{ChangeAfterBackup, ChangesAfterBackup, RestoreStatus, RestoreView, lost_history_hint};
 use clap::Args;
@@ -9,7 +10,6 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, pluralize, sentences, short, time};
-use http::Method;
 use kernel::model::restore::Subject;
 use kernel::model::restore::report::EXAMPLES;
 use kernel::restore::report::PREVIOUS_FOLDER;
@@ -61,10 +61,10 @@ impl ConfirmRestore {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         if self.dry_run {
-            return self.connection.output.show(&api.read("/v1/cluster/restore").await?, status_text);
+            return self.connection.output.show(&api.get(op::RestoreStatus).await?, status_text);
         }
 
-        let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
+        let status: RestoreStatus = api.read(op::RestoreStatus).await?;
         // The super would refuse the confirmation, so no question is asked.
         if let Some(message) = lost_history_text(&status) {
             return Err(Failure::new(message, lost_history_hint().to_string()).with_code(Code::RestoreUnconfirmed));
@@ -81,9 +81,9 @@ impl ConfirmRestore {
         let message = |answer: &Changed| {
             String::from(if answer.changed == 0 { "no restore is unconfirmed" } else { "confirmed the restore" })
         };
-        let route = format!("/v1/cluster/restore/confirm{}", if force { "?force=true" } else { "" });
+        let call = op::ConfirmRestore.with(if force { "force=true" } else { "" });
         let body = Reason { reason: self.reason };
-        self.connection.send_change(&api, (Method::POST, &route), &body, message).await
+        self.connection.send_change(&api, call, &body, message).await
     }
 }
 

@@ -5,6 +5,7 @@ mod report;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use api::op;
 use clap::Args;
 use commands::block_on;
 use commands::client::printable;
@@ -79,10 +80,9 @@ impl Audit {
         let api = self.connection.operator_api()?;
         let (mut file, ()) = temporary(|_| ())?;
 
-        let route = format!("/v1/cluster/backup?read={level}");
+        let call = op::Backup.with(&format!("read={level}"));
         let line = download_line("downloading the state");
-        api.download(&route, &mut |piece| line.wrap_write(&mut file).write_all(piece).map_err(temporary_failed))
-            .await?;
+        api.download(call, &mut |piece| line.wrap_write(&mut file).write_all(piece).map_err(temporary_failed)).await?;
         Backup::read(file).map_err(store_failed)
     }
 }

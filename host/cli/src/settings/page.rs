@@ -1,6 +1,7 @@
 //! `cluster page`: shows and changes what the network's first page tells visitors.
 
 use api::members::NodeGroup;
+use api::op;
 use api::settings::{PageBody, PageView};
 use clap::Args;
 use commands::client::ApiClient;
@@ -8,10 +9,7 @@ use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{NONE, field, note, pairs, time};
-use http::Method;
 use serde::Deserialize;
-
-const PAGE: &str = "/v1/page";
 
 /// Show or set the title, text and notice of the first page
 ///
@@ -52,11 +50,11 @@ impl Page {
     pub async fn run(self) -> Result<(), Failure> {
         let Self { title, text, notice, group_by, link, reason, connection } = self;
         let answer = if [&title, &text, &notice, &group_by, &link].iter().all(|option| option.is_none()) {
-            connection.api()?.get(PAGE).await?
+            connection.api()?.get(op::Page).await?
         } else {
             let api = connection.operator_api()?;
             let body = PageBody { title, text, notice, group_by, link, reason };
-            let answer = api.send(Method::PUT, PAGE, &body).await?;
+            let answer = api.send(op::SetPage, &body).await?;
             // The change is made, so a failed read must not hide it.
             if let Some(label) = body.group_by.filter(|label| !label.is_empty())
                 && let Err(failure) = warn_if_unused(&api, &label).await
@@ -76,7 +74,7 @@ struct Groups {
 }
 
 async fn warn_if_unused(api: &ApiClient, label: &str) -> Result<(), Failure> {
-    let Groups { groups } = api.read("/v1/page/nodes").await?;
+    let Groups { groups } = api.read_part(op::PageNodes).await?;
     if !groups.is_empty() && groups.iter().all(|group| group.value.is_none()) {
         note(&format!("warning: no node has the label `{label}` yet; `pingward nodes NODE` shows a node's labels"));
     }

@@ -1,5 +1,6 @@
 //! `pingward cluster set`: warns how a change affects members, and sends it.
 
+use api::op;
 use api::settings::{SetBody, SettingsChanged, SettingsPreview};
 use clap::Args;
 use commands::client::{ApiClient, decode};
@@ -9,7 +10,6 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
-use http::Method;
 use kernel::Settings;
 use kernel::model::members::AdmissionMode;
 
@@ -103,13 +103,13 @@ impl Set {
                 change_text(key, &value, answer) + &diff_lines(&diff)
             }
         };
-        self.connection.send_change(&api, (Method::PUT, "/v1/settings"), &body, message).await
+        self.connection.send_change(&api, op::SetSettings, &body, message).await
     }
 }
 
 /// The values that change, and the effects on members.
 async fn preview(api: &ApiClient, body: &SetBody) -> Result<SettingsPreview, Failure> {
-    decode(&api.send(Method::POST, "/v1/settings/preview", body).await?)
+    decode(&api.send(op::PreviewSettings, body).await?)
 }
 
 fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {

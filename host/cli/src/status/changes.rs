@@ -1,5 +1,6 @@
 //! `changes`: shows the change log.
 
+use api::op;
 use api::status::CHANGE_TOPICS;
 use clap::Args;
 use commands::client::pages::List;
@@ -64,7 +65,7 @@ impl Changes {
         let output = self.source.output();
         let hides_routine = !self.all && self.kind.is_none() && output.output == Format::Table;
         let routine = if hides_routine { "&routine=false" } else { "" };
-        let list = List::new(&api, "/v1/changes", "changes").with(&(filters + routine));
+        let list = List::new(&api, op::Changes, "changes").with(&(filters + routine));
         let Err(failure) = self.page.show(Listing::new(list, output), text).await else { return Ok(()) };
         Err(resolve::suggest_name(&api, self.node.as_deref().as_slice(), failure).await)
     }

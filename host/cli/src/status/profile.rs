@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use api::status::Status;
+use api::op;
+use api::operation::Read;
 use clap::{Args, ValueEnum};
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
@@ -71,9 +72,9 @@ impl Profile {
         }
 
         let api = self.connection.node_operator_api()?;
-        let node = field(&api.read::<Status>("/v1/status").await?.name);
+        let node = field(&api.read(op::Status).await?.name);
         note(&format!("recording {node} for {}", format_duration(self.seconds * 1_000)));
-        let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
+        let profile = download(&api, op::Profile.with(&format!("kind={kind}&seconds={}", self.seconds))).await?;
         destination(&pprof_file, PPROF)?.write(&pprof::encode(&profile))?;
 
         let mut text = String::new();
@@ -90,10 +91,10 @@ impl Profile {
     }
 }
 
-async fn download(api: &ApiClient, route: &str) -> Result<profile::Profile, Failure> {
+async fn download(api: &ApiClient, call: Read<Vec<u8>>) -> Result<profile::Profile, Failure> {
     let invalid = || Failure::new("the answer is not a profile", "check the address").at(api.address());
     let mut bytes = Vec::new();
-    api.download(route, &mut |chunk| {
+    api.download(call, &mut |chunk| {
         bytes.extend_from_slice(chunk);
         if bytes.len() > MAX_PROFILE_BYTES { Err(invalid()) } else { Ok(()) }
     })

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::header::random_nonce;
 use api::problem::Code;
+use futures_util::future::BoxFuture;
 use http::Method;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -36,7 +37,17 @@ pub fn is_outcome_unknown(failure: &Failure) -> bool {
 impl ApiClient {
     /// Sends a change with its idempotency key or a new one, and repeats it if its answer was lost. `time_limit` applies
     /// to the first request, and then to all repetitions together.
-    pub(super) async fn change(
+    pub(super) fn change(
+        &self,
+        method: Method,
+        route: String,
+        body: RequestBody,
+        time_limit: Duration,
+    ) -> BoxFuture<'_, Result<Value, Failure>> {
+        Box::pin(async move { self.send_and_repeat(method, &route, body, time_limit).await })
+    }
+
+    async fn send_and_repeat(
         &self,
         method: Method,
         route: &str,

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::key_token::{KeyToken, Scope};
+use api::op;
+use api::operation::Operation as _;
 use http::Method;
 use net::keys::NodeKey;
 use parking_lot::Mutex;
@@ -63,7 +65,7 @@ impl ApiClient {
             return Ok(token);
         }
 
-        let response = self.send_once(Method::GET, "/v1/whoami", None, &[], None).await?;
+        let response = self.send_once(Method::GET, op::WhoAmI::PATH, None, &[], None).await?;
         let answer = parse_response(response.status().as_u16(), &collect(response).await?);
         let wanted = match answer {
             // A node that does not know its cluster or the time sends null, and can check no token.

@@ -2,6 +2,7 @@
 
 mod sorted;
 
+use api::operation::Read;
 use futures_util::future::BoxFuture;
 use http::Method;
 use rest::paging::{MAX_PAGE_ITEMS, START};
@@ -66,8 +67,8 @@ pub struct List<'a> {
 }
 
 impl<'a> List<'a> {
-    pub fn new(api: &'a ApiClient, path: impl Into<String>, field: &'static str) -> Self {
-        Self { api, path: path.into(), field, query: String::new(), sort: None }
+    pub fn new<A>(api: &'a ApiClient, call: impl Into<Read<A>>, field: &'static str) -> Self {
+        Self { api, path: call.into().route().to_owned(), field, query: String::new(), sort: None }
     }
 
     /// Adds parameters, each as `&name=value`. For `sort`, use [`Self::sorted`].
@@ -186,7 +187,7 @@ impl<'a> List<'a> {
         let route = format!("{}?limit={limit}{}{}{sort}", self.path, position.parameter(), self.query);
         let at_route = |failure: Failure| failure.at(self.api.location(&Method::GET, &route));
 
-        let mut answer = self.api.get(&route).await?;
+        let mut answer = self.api.get_route(&route).await?;
         let items = answer.as_object_mut().and_then(|fields| fields.remove(self.field));
         let (Some(Value::Array(items)), Value::Object(fields)) = (items, answer) else {
             let hint = "check the address, and use the same release as the node that you ask";
@@ -268,7 +269,10 @@ pub(crate) mod tests {
                 items.extend(page.items);
                 Ok(())
             };
-            List::new(&api, path, "items").read(&start, limit, &mut take).await.unwrap();
+            List::new(&api, Read::<()>::unchecked(Method::GET, path), "items")
+                .read(&start, limit, &mut take)
+                .await
+                .unwrap();
             assert_eq!(json!(items), json!(expected), "{path} {start:?} {limit:?}");
         }
     }
@@ -276,7 +280,7 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn a_list_without_an_end_is_an_error() {
         let api = serve(|_| json!({ "items": [1], "next": "1" }));
-        let failure = List::new(&api, "/v1/nodes", "items").read_all::<u64>().await.unwrap_err();
+        let failure = List::new(&api, api::op::Nodes, "items").read_all::<u64>().await.unwrap_err();
         assert_eq!(failure.message, "the list does not end: a page leads to itself");
     }
 }

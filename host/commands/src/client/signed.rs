@@ -1,5 +1,6 @@
 //! What a signed request reads from the cluster before it is built.
 
+use api::op;
 use api::payload::{All, ClaimAmount, ClaimPayload};
 use api::points::AccountView;
 use api::problem::Code;
@@ -43,10 +44,10 @@ impl SigningContext {
         }
 
         Box::pin(async move {
-            let status = match unless_private(api.read("/v1/status").await)? {
+            let status = match unless_private(api.read(op::Status).await)? {
                 Some(status) => status,
                 None => {
-                    let Public { cluster, time_ms } = api.read("/v1/whoami").await?;
+                    let Public { cluster, time_ms } = api.read_part(op::WhoAmI).await?;
                     Status { cluster, time_ms, ..Status::default() }
                 }
             };
@@ -94,7 +95,7 @@ pub(crate) fn unless_private<T>(answer: Result<T, Failure>) -> Result<Option<T>,
 /// A key's account; `None` if the cluster does not know the key, or does not show it.
 pub fn account(api: &ApiClient, key: NodeId) -> BoxFuture<'_, Result<Option<AccountView>, Failure>> {
     Box::pin(async move {
-        match api.read(&format!("/v1/accounts/{key}")).await {
+        match api.read(op::Account(key)).await {
             Err(failure) if failure.has_code(Code::UnknownAccount) => Ok(None),
             answer => unless_private(answer),
         }
@@ -141,6 +142,6 @@ pub(crate) fn claim_payload(
     };
 
     let cluster = cluster.to_string();
-    let to = to.map(|to| to.to_string());
+    let to = to.map(Into::into);
     ClaimPayload { cluster, sequence, expires_ms, node: None, amount, to }
 }

@@ -1,4 +1,3 @@
-use api::points::AccountView;
 use api::problem::{Code, Problem};
 use api::status::{GroupStatus, Status};
 use kernel::{Amount, ClusterId};
@@ -125,7 +124,7 @@ async fn get_from_server(answer: &'static [u8]) -> Result<Value, Failure> {
     };
 
     let api = ApiClient::url(&url).unwrap().authorized(Some(Token::Always("secret".into())));
-    let (request, answer) = tokio::join!(server, api.get("/v1/status?x=1"));
+    let (request, answer) = tokio::join!(server, api.get_route("/v1/status?x=1"));
     assert!(
         request.starts_with("GET /v1/status?x=1 HTTP/1.1\r\n") && request.contains("authorization: Bearer secret\r\n"),
         "{request}"
@@ -180,10 +179,10 @@ async fn an_unreachable_node_gives_a_hint_what_to_check() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = listener.local_addr().unwrap().to_string();
     drop(listener);
-    let failure = ApiClient::url(&url).unwrap().get("/v1/status").await.unwrap_err();
+    let failure = ApiClient::url(&url).unwrap().get_route("/v1/status").await.unwrap_err();
     assert!(failure.to_string().contains("that a node runs there"), "{failure}");
     assert!(failure.message.contains("refused") && failure.is_unreachable() && !is_outcome_unknown(&failure));
-    let failure = ApiClient::socket(Path::new("/nowhere/admin.sock")).get("/v1/status").await.unwrap_err();
+    let failure = ApiClient::socket(Path::new("/nowhere/admin.sock")).get_route("/v1/status").await.unwrap_err();
     assert_eq!(failure.message, "the node is not running, or is still starting: cannot reach /nowhere/admin.sock");
 }
 
@@ -191,10 +190,10 @@ async fn an_unreachable_node_gives_a_hint_what_to_check() {
 async fn a_name_cannot_lead_to_another_route() {
     let api = ApiClient::socket(Path::new("/nowhere/admin.sock"));
     for name in ["..", ".", "../bans", "%2e%2e/bans", "a\\b"] {
-        let failure = api.get(&format!("/v1/nodes/{name}")).await.unwrap_err();
+        let failure = api.get_route(&format!("/v1/nodes/{name}")).await.unwrap_err();
         assert!(failure.is_usage_error, "{name}: {failure}");
     }
-    assert!(api.get("/v1/nodes/a..b%2F?from=../").await.unwrap_err().is_unreachable());
+    assert!(api.get_route("/v1/nodes/a..b%2F?from=../").await.unwrap_err().is_unreachable());
 }
 
 #[tokio::test]
@@ -264,7 +263,7 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let body = json!({ "reason": "gone" });
-        let send = api.send(Method::POST, "/v1/rounds/accept", &body);
+        let send = api.send(Call::<_, ()>::unchecked(Method::POST, "/v1/rounds/accept"), &body);
         let answers = [lost, r#"{"round":7}"#];
         let (requests, answer) = tokio::join!(serve(listener, &answers), send);
 
@@ -280,7 +279,7 @@ async fn the_repetitions_share_the_time_limit_of_one_request() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
     let body = RequestBody::json(&json!({}));
-    let change = api.change(Method::POST, "/v1/rounds/accept", body, Duration::from_millis(20));
+    let change = api.change(Method::POST, "/v1/rounds/accept".into(), body, Duration::from_millis(20));
     // A single read would take this long.
     let failure = timeout(RESPONSE_TIMEOUT, change).await.unwrap().unwrap_err();
     assert!(failure.hint.as_ref().unwrap().contains("may have been carried out"), "{failure}");
@@ -343,12 +342,12 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
     let mut requests = Vec::new();
 
     let ask = async {
-        assert!(api.get("/v1/status").await.unwrap_err().hint.unwrap().contains("--token-file"));
+        assert!(api.get_route("/v1/status").await.unwrap_err().hint.unwrap().contains("--token-file"));
         assert_eq!(SigningContext::fetch(&api).await.unwrap().now_ms, 5);
         assert!(account(&api, NodeKey::from_seed(&[1; 32]).id()).await.unwrap().is_none());
         let with_token = api.clone().authorized(Some(Token::OnRequest("secret".into())));
-        with_token.get("/v1/whoami").await.unwrap();
-        with_token.get("/v1/status").await.unwrap();
+        with_token.get_route("/v1/whoami").await.unwrap();
+        with_token.get_route("/v1/status").await.unwrap();
     };
 
     tokio::select! {
@@ -371,12 +370,12 @@ async fn a_refused_token_is_read_again_from_its_file() {
     let answers = [refusal, refusal, "{}", "{}"];
     let read = async {
         std::fs::write(&file, "").unwrap();
-        let failure = api.get("/v1/pool").await.unwrap_err();
+        let failure = api.get_route("/v1/pool").await.unwrap_err();
         assert!(!api.needs_restart(&failure) && without_token.needs_restart(&failure));
 
         std::fs::write(&file, "renewed").unwrap();
-        api.clone().get("/v1/pool").await.unwrap();
-        api.get("/v1/pool").await.unwrap();
+        api.clone().get_route("/v1/pool").await.unwrap();
+        api.get_route("/v1/pool").await.unwrap();
     };
 
     let (requests, ()) = tokio::join!(serve(listener, &answers), read);
@@ -396,7 +395,7 @@ async fn a_public_read_succeeds_with_the_token_of_another_cluster() {
     let no_token = refusal("no_token");
     let answers = [bad_token.as_str(), "{}", bad_token.as_str(), no_token.as_str()];
 
-    let read_twice = async { (api.get("/v1/nodes").await, api.get("/v1/nodes").await) };
+    let read_twice = async { (api.get_route("/v1/nodes").await, api.get_route("/v1/nodes").await) };
     let (requests, (public, private)) = tokio::join!(serve(listener, &answers), read_twice);
     assert_eq!(
         requests.iter().map(|request| request.contains("secret")).collect::<Vec<_>>(),
@@ -420,7 +419,7 @@ fn a_missing_role_is_named() {
 async fn an_answer_of_another_form_names_the_problem_and_the_route() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-    let (_, answer) = tokio::join!(serve(listener, &["{}"]), api.read::<AccountView>("/v1/accounts/treasury"));
+    let (_, answer) = tokio::join!(serve(listener, &["{}"]), api.read(Call::by_text::<api::op::Account>("treasury")));
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "the request succeeded, but this release cannot read the answer: missing field `key`");
     assert!(failure.location.unwrap().ends_with("/v1/accounts/treasury"));
@@ -431,7 +430,7 @@ async fn a_change_is_repeated_three_times_before_its_outcome_is_unknown() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
     let body = json!({});
-    let send = api.send(Method::POST, "/v1/rounds/accept", &body);
+    let send = api.send(Call::<_, ()>::unchecked(Method::POST, "/v1/rounds/accept"), &body);
     let answers = [""; 4];
     let (requests, answer) = tokio::join!(serve(listener, &answers), send);
 
@@ -444,7 +443,7 @@ async fn a_change_is_repeated_three_times_before_its_outcome_is_unknown() {
 async fn a_node_that_promises_no_end_mark_needs_none() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
-    let download = async { api.download("/livez", &mut |_| Ok(())).await };
+    let download = async { api.download(api::op::Livez, &mut |_| Ok(())).await };
     let (_, length) = tokio::join!(serve(listener, &["ok"]), download);
     assert_eq!(length.unwrap(), 2);
 }

@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use api::operation::Read;
 use config::paths::FORBIDDEN_HINT;
 use local::files::{PRIVATE, create_draft, follow_links, is_disk_full, move_new, move_over, write_draft};
 use serde_json::Value;
@@ -149,10 +150,10 @@ impl Destination {
         Ok(Prepared { destination: self, bytes, draft })
     }
 
-    /// Downloads a route, and returns the number of bytes.
-    pub async fn download(&self, api: &ApiClient, route: &str) -> Result<u64, Failure> {
+    /// Downloads an answer, and returns the number of bytes.
+    pub async fn download<A>(&self, api: &ApiClient, call: Read<A>) -> Result<u64, Failure> {
         let mut writer = self.begin()?;
-        let bytes = api.download(route, &mut |piece| writer.write(piece)).await?;
+        let bytes = api.download(call, &mut |piece| writer.write(piece)).await?;
         writer.commit()?;
         Ok(bytes)
     }

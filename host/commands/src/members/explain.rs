@@ -6,6 +6,7 @@ use std::io::IsTerminal as _;
 
 use api::action::{Action, ActionKind};
 use api::members::explanation::{Advice, Explanation, Paragraph, Topic};
+use api::op;
 use clap::Args;
 use futures_util::future::BoxFuture;
 use kernel::base::plain;
@@ -64,8 +65,8 @@ impl Question {
     pub fn answer(self, source: &ReadOptions) -> BoxFuture<'_, Result<(ApiClient, Value), Failure>> {
         Box::pin(async move {
             let (api, node) = source.locate(self.node.as_deref()).await?;
-            let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
-            let explanation = match api.get(&format!("/v1/nodes/{node}/explain{query}")).await {
+            let query = self.round.map(|round| format!("round={round}")).unwrap_or_default();
+            let explanation = match api.get(op::Explain(node).with(&query)).await {
                 Err(failure) if failure.is_refusal() => return Err(refusal::explain(failure, node, source).await),
                 answer => answer?,
             };
@@ -165,6 +166,8 @@ fn shorten(paragraphs: &mut Vec<Paragraph>, advice: &[Advice]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use api::kinds::AdviceCause;
+
     use super::*;
 
     #[test]
@@ -187,7 +190,7 @@ mod tests {
         let usual = ActionKind::Config.of(["node.toml"]);
         let mut advice =
             [Action::from(ActionKind::Doctor).with(usual.clone()), ActionKind::ListNodes.into()].map(|action| Advice {
-                cause: "policy".into(),
+                cause: AdviceCause::Policy.into(),
                 text: "Look.".into(),
                 command: action.command.clone(),
                 action: Some(action),
@@ -212,7 +215,7 @@ mod tests {
             evidence: false,
         };
         let step = |text: &str| Advice {
-            cause: "policy".into(),
+            cause: AdviceCause::Policy.into(),
             text: text.into(),
             command: None,
             action: None,

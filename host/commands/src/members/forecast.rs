@@ -1,6 +1,7 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
 use api::members::{ForecastFit, NetworkForecast, NodeForecast, NodeView, ScoredConstants};
+use api::op;
 use api::typed::Typed;
 use clap::{Args, Subcommand};
 use kernel::rules::members::reliability::NoForecast;
@@ -67,7 +68,7 @@ impl Forecast {
 
     async fn execute(mut self) -> Result<(), Failure> {
         if let Some(ForecastCommand::Learn(connection)) = self.command {
-            return connection.output.show(&connection.operator_api()?.get("/v1/forecast/fit").await?, fit_text);
+            return connection.output.show(&connection.operator_api()?.get(op::ForecastFit).await?, fit_text);
         }
 
         let is_ranking = self.hours.is_some() || self.limit.is_some();
@@ -76,7 +77,7 @@ impl Forecast {
         let api = self.source.api()?;
         if let Some(node) = &node {
             let node = resolve::node(&api, node).await?;
-            return self.source.show_from(&api, &format!("/v1/nodes/{node}/forecast"), owner_text).await;
+            return self.source.show_from(&api, op::NodeForecast(node), owner_text).await;
         }
 
         self.show_ranking(&api).await
@@ -87,13 +88,13 @@ impl Forecast {
         let hours = self.hours.as_deref().unwrap_or("6");
         let limit = self.source.output().limit(self.limit, 20);
 
-        let answer = api.get("/v1/forecast").await?;
+        let answer = api.get(op::NetworkForecast).await?;
         let network: NetworkForecast = decode(&answer)?;
         let is_first_week = network.horizons.is_empty();
 
         let sort = if is_first_week { "failures_7d".into() } else { format!("down_{hours}h_percent") };
         let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
-        let list = List::new(api, "/v1/nodes", "nodes").with("&role=follower").sorted(Some(&format!("-{sort}")));
+        let list = List::new(api, op::Nodes, "nodes").with("&role=follower").sorted(Some(&format!("-{sort}")));
         if self.source.output().output == Format::Json {
             return pages::print_selection(&list, limit, decode(&answer)?, |item| Ok(is_ranked(&decode(item)?))).await;
         }

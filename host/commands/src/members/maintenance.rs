@@ -2,6 +2,7 @@
 
 use api::kinds::WindowStatus;
 use api::members::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance};
+use api::op;
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload};
 use clap::{Args, Subcommand};
 use kernel::NodeId;
@@ -134,11 +135,11 @@ impl ShowMaintenance {
         match self.source.named_or_own(self.node)? {
             Some(node) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
-                self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await
+                self.source.show(op::NodeMaintenance(node), node_text).await
             }
             None => {
                 let api = self.source.api()?;
-                let listing = Listing::new(List::new(&api, "/v1/maintenance", "windows"), self.source.output());
+                let listing = Listing::new(List::new(&api, op::Maintenance, "windows"), self.source.output());
                 self.page.show(listing, |page: &MaintenanceList| windows_text(&page.windows)).await.map(drop)
             }
         }
@@ -218,7 +219,7 @@ async fn next_own_window(owner: &Owner<'_>) -> Result<Option<MaintenanceWindow>,
         return Ok(next);
     }
 
-    let all: MaintenanceView = owner.api.read(&format!("/v1/nodes/{}/maintenance", owner.node)).await?;
+    let all: MaintenanceView = owner.api.read(op::NodeMaintenance(owner.node)).await?;
     Ok(all.windows.into_iter().find(is_own_and_open))
 }
 
@@ -280,6 +281,8 @@ pub(crate) fn node_text(answer: &MaintenanceView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use api::typed::Typed;
+
     use super::*;
 
     #[test]
@@ -294,7 +297,7 @@ mod tests {
         let window = |start_ms, status: &'static str| MaintenanceWindow {
             start_ms,
             end_ms: 99,
-            status: status.into(),
+            status: Typed::read(status.into()),
             reason: None,
         };
         let all = [window(1, "active"), window(50, "planned")];

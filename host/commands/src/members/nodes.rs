@@ -5,6 +5,7 @@ mod set;
 mod text;
 
 use api::members::{NodeState, NodeView, StateFilter, UptimeShare};
+use api::op;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::model::members::LabelFilter;
@@ -126,7 +127,7 @@ impl Nodes {
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
             (None, Some(node)) => {
                 let (api, node) = self.source.locate(Some(&node)).await?;
-                let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await;
+                let days = api.read_part::<Days, _>(op::NodeDays(node)).await;
                 let (uptime, failure) = match days {
                     Ok(days) => (days.total, None),
                     // Only members have days.
@@ -134,7 +135,7 @@ impl Nodes {
                     Err(failure) => (None, Some(failure)),
                 };
 
-                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, uptime)).await?;
+                self.source.show_from(&api, op::Node(node), |detail| node_text(detail, uptime)).await?;
                 if let Some(failure) = failure {
                     note(&format!("warning: cannot read the node's daily uptime: {}", failure.message));
                 }
@@ -152,7 +153,7 @@ impl Nodes {
         let order = if self.open.is_some() { "name" } else { "connected_first" };
         let sort = self.sort.as_deref();
         let listing =
-            Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, order);
+            Listing::new(List::new(&api, op::Nodes, "nodes").with(&self.filters()), output).sorted(sort, order);
         if output.output == Format::Json {
             return self.page.show(listing, |page: &api::members::Nodes| nodes_text(&page.nodes)).await.map(drop);
         }
@@ -184,15 +185,14 @@ impl Nodes {
 
 /// The uptimes of the nodes in a table; `None` if the node offers none to this client.
 async fn read_uptimes(api: &ApiClient, nodes: &[NodeView]) -> Result<Option<Uptimes>, Failure> {
-    const ROUTE: &str = "/v1/page/uptimes";
     if nodes.len() > NAMED_UPTIMES {
-        return api.read_if_offered(ROUTE).await;
+        return api.read_if_offered(op::PageUptimes).await;
     }
 
     let batches = key_batches(nodes, |node| node.node.to_string());
     let mut all = Uptimes::default();
     for (_, keys) in batches {
-        match api.get_with(ROUTE, &keys).await {
+        match api.get(op::PageUptimes.with(&keys)).await {
             Err(failure) if failure.is_refusal() => return Ok(None),
             answer => all.uptimes.extend(decode::<Uptimes>(&answer?)?.uptimes),
         }

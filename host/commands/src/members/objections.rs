@@ -1,9 +1,9 @@
 //! `objections`: shows objections, and lets the operator answer them.
 
 use api::members::{NodeDetail, ObjectionAnswerBody, ObjectionView};
+use api::op;
 use api::typed::Typed;
 use clap::{Args, Subcommand};
-use http::Method;
 use kernel::Standing;
 use kernel::rules::members::owner::objection::ObjectionStatus;
 use serde_json::Value;
@@ -82,7 +82,7 @@ impl Objections {
             (None, Some(node)) => {
                 let api = self.source.api()?;
                 let node = resolve::node(&api, &node).await?;
-                let detail = api.get(&format!("/v1/nodes/{node}")).await?;
+                let detail = api.get(op::Node(node)).await?;
 
                 let NodeDetail { earlier_objections, objection, .. } = decode(&detail)?;
                 let texts: Vec<_> = earlier_objections.iter().chain(&objection).map(objection_text).collect();
@@ -93,7 +93,7 @@ impl Objections {
                 let (filter, none) =
                     if self.open { ("&open=true", "no open objections") } else { ("", "no objections") };
                 let api = self.source.api()?;
-                let list = List::new(&api, "/v1/objections", "objections").with(filter);
+                let list = List::new(&api, op::Objections, "objections").with(filter);
                 self.page.show(Listing::new(list, self.source.output()), |page| table(page).text(none)).await.map(drop)
             }
         }
@@ -105,9 +105,9 @@ impl Answer {
         let api = self.connection.operator_api()?;
         let node = resolve::node(&api, &self.node).await?;
         let body = ObjectionAnswerBody { accept, reason: self.reason, number: self.number };
-        let answer = api.send(Method::POST, &format!("/v1/objections/{node}/answer"), &body).await?;
+        let answer = api.send(op::AnswerObjection(node), &body).await?;
         // The answer is given, so a failed read only shortens the message.
-        let detail = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok();
+        let detail = api.read(op::Node(node)).await.ok();
         self.connection.output.show(&answer, |answer| answer_text(&self.node, answer, detail.as_ref()))
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use api::json::to_json;
 use api::members::{NodeView, Nodes, Ownership};
+use api::op;
 use api::payload::{KeyReplacementPayload, OwnerPayload};
 use api::problem::Code;
 use clap::{Args, Subcommand};
@@ -100,8 +101,8 @@ impl SetOwner {
             cluster,
             sequence,
             expires_ms,
-            node: node.to_string(),
-            owner: new_key.to_string(),
+            node: node.into(),
+            owner: new_key.into(),
         };
         let with_hint = |failure: Failure| {
             let hint = format!("name that key with --key FILE --node {}; --owner-key is the new owner", node.short());
@@ -212,8 +213,8 @@ impl ReplaceKey {
             cluster,
             sequence,
             expires_ms,
-            node: node.to_string(),
-            new_key: new_key.to_string(),
+            node: node.into(),
+            new_key: new_key.into(),
         };
         let own_node = self.request.source.with_default_config().own_node();
         let is_in_place = own_node.is_ok_and(|own| own == Some(new_key));
@@ -313,7 +314,7 @@ impl OwnedNodes {
     async fn execute(self) -> Result<(), Failure> {
         let owner = Signer::load(&self.owner)?;
         let api = self.source.api()?.reading_as(&owner);
-        let list = List::new(&api, "/v1/nodes", "nodes").with(&format!("&owner={}", owner.id()));
+        let list = List::new(&api, op::Nodes, "nodes").with(&format!("&owner={}", owner.id()));
 
         let listing = Listing::new(list, self.source.output()).sorted(self.sort.as_deref(), "name");
         self.page.show(listing, |page: &Nodes| nodes_text(&page.nodes)).await.map(drop)

@@ -11,10 +11,10 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
+use api::operation::Call;
 use clap::Args;
 use config::{Config, Role};
 use futures_util::future::BoxFuture;
-use http::Method;
 use kernel::NodeId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -220,14 +220,14 @@ impl ConnectionOptions {
     }
 
     /// Sends a decision and prints its result.
-    pub async fn send_change<T: DeserializeOwned>(
+    pub async fn send_change<B: Serialize, A: DeserializeOwned>(
         &self,
         api: &ApiClient,
-        (method, route): (Method, &str),
-        body: &impl Serialize,
-        message: impl FnOnce(&T) -> String,
+        call: impl Into<Call<B, A>>,
+        body: &B,
+        message: impl FnOnce(&A) -> String,
     ) -> Result<(), Failure> {
-        let answer = api.send(method, route, body).await?;
+        let answer = api.send(call, body).await?;
         self.output.show(&answer, |answer| sentences(&message(answer)))
     }
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::members::{NodeDetail, NodeView};
+use api::op;
 use api::payload::Payload;
 use api::problem::Code;
 use api::typed::Typed;
@@ -72,7 +73,7 @@ pub(crate) struct Validity {
     pub sequence: u64,
     pub expires_ms: u64,
     /// `None` if the node's own key signs.
-    pub node: Option<String>,
+    pub node: Option<Typed<NodeId>>,
 }
 
 /// An option with a file, after a space, as a shell needs it; empty without a file.
@@ -177,8 +178,7 @@ impl RequestOptions {
     }
 
     pub(crate) async fn connect(&self, api: ApiClient, signer: Signer, node: NodeId) -> Result<Owner<'_>, Failure> {
-        let detail =
-            if self.sign.is_offline() { None } else { unless_private(api.read(&format!("/v1/nodes/{node}")).await)? };
+        let detail = if self.sign.is_offline() { None } else { unless_private(api.read(op::Node(node)).await)? };
         let signing = self.sign.context(&api).await?.given(self.sequence);
         Ok(Owner { options: self, api, signer, signing, node, detail })
     }
@@ -215,8 +215,7 @@ impl RequestOptions {
 
 /// All nodes of an owner.
 pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
-    let (nodes, _) =
-        List::new(api, "/v1/nodes", "nodes").with(&format!("&owner={owner}")).read_all::<NodeView>().await?;
+    let (nodes, _) = List::new(api, op::Nodes, "nodes").with(&format!("&owner={owner}")).read_all::<NodeView>().await?;
     Ok(api::text::by_name(nodes, |node| node.name.as_deref()))
 }
 
@@ -305,7 +304,7 @@ impl Owner<'_> {
             if is_by_owner_key { detail.next_owner_key_sequence } else { detail.next_owner_sequence }
         });
         let sequence = self.options.sequence.unwrap_or_else(|| self.signing.sequence(next));
-        let node = is_by_owner_key.then(|| self.node.to_string());
+        let node = is_by_owner_key.then(|| self.node.into());
         Validity { cluster: self.signing.cluster.to_string(), sequence, expires_ms, node }
     }
 }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::group::Members;
 use api::members::{NodeView, Nodes};
+use api::op;
+use api::operation::Call;
 use api::problem::Code;
 use api::records::ValidatorsView;
 use api::typed::Typed;
@@ -81,8 +83,7 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         }
 
         let wanted = NodeName::new(text);
-        let selection =
-            List::new(api, "/v1/nodes", "nodes").with(&format!("&keys={}", query_text(&wanted.as_stored())));
+        let selection = List::new(api, op::Nodes, "nodes").with(&format!("&keys={}", query_text(&wanted.as_stored())));
         let mut matches = match selection.read_all::<NodeView>().await {
             // A comma separates several names there.
             Ok((matches, _)) if !wanted.name.contains(',') => matches,
@@ -121,7 +122,7 @@ pub fn nodes<'a>(api: &'a ApiClient, texts: &'a [String]) -> BoxFuture<'a, Resul
                 Some(view) => view.clone(),
                 None => {
                     let key = node(api, text).await?;
-                    api.read(&format!("/v1/nodes/{key}")).await?
+                    api.read_part(op::Node(key)).await?
                 }
             };
             found.insert(view.node.to_string(), view);
@@ -154,7 +155,7 @@ impl Lookup {
 
         let mut found = BTreeMap::new();
         for (batch, keys) in batches {
-            let selection = List::new(api, "/v1/nodes", "nodes").with(&format!("&{keys}"));
+            let selection = List::new(api, op::Nodes, "nodes").with(&format!("&{keys}"));
             let candidates = match selection.read_all::<NodeView>().await {
                 Ok((candidates, _)) => candidates,
                 // The search for a single node names the invalid text.
@@ -174,7 +175,7 @@ impl Lookup {
 
 /// Asks for the node itself. The error then says whether a private network hides it.
 async fn only_node(api: &ApiClient, text: &str) -> Result<NodeView, Failure> {
-    let failure = match api.read(&format!("/v1/nodes/{}", query_text(&NodeName::new(text).as_stored()))).await {
+    let failure = match api.read_part(Call::by_text::<op::Node>(&query_text(&NodeName::new(text).as_stored()))).await {
         Ok(node) => return Ok(node),
         Err(failure) if failure.has_code(Code::NoToken) || !failure.is_refusal() => failure,
         Err(failure) => unknown_name(text, "nodes").suggesting(failure.fact("similar").and_then(Value::as_str)),
@@ -189,7 +190,7 @@ pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failu
         if texts.is_empty() || !failure.has_code(Code::NoToken) {
             return failure;
         }
-        let Ok(Nodes { nodes, .. }) = api.read("/v1/nodes?limit=100").await else { return failure };
+        let Ok(Nodes { nodes, .. }) = api.read(op::Nodes.with("limit=100")).await else { return failure };
         let names: BTreeSet<String> = nodes.into_iter().filter_map(|node| node.name).collect();
 
         let mut wanted = texts.iter().map(|text| NodeName::new(text)).filter(|wanted| wanted.prefix.is_none());
@@ -202,7 +203,7 @@ pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failu
 pub fn label(api: &ApiClient, node: NodeId) -> BoxFuture<'_, String> {
     Box::pin(async move {
         // A local read works without a leader.
-        let view = api.read::<NodeView>(&format!("/v1/nodes/{node}?read=local")).await.ok();
+        let view = api.read_part::<NodeView, _>(op::Node(node).with("read=local")).await.ok();
         let name = view.and_then(|view| view.name);
         name.map_or_else(|| node.to_string(), |name| format!("{} ({})", field(&name), node.short()))
     })
@@ -216,7 +217,7 @@ pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<Nod
         }
 
         // A local read is enough to find a name, and works without a leader.
-        let answer: Members = api.read("/v1/cluster/members?read=local").await?;
+        let answer: Members = api.read(op::Supers.with("read=local")).await?;
         let members = answer.members.into_iter().map(|member| (member.node, member.name));
         find_among(text, members.collect(), "cluster members")
     })
@@ -225,7 +226,7 @@ pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<Nod
 /// Finds a validator of the set in the same way.
 pub fn validator<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
-        let answer: ValidatorsView = api.read("/v1/validators").await?;
+        let answer: ValidatorsView = api.read(op::Validators).await?;
         let validators = answer.validators.into_iter().map(|validator| (validator.node, validator.name));
         find_among(text, validators.collect(), "validators list")
     })
@@ -317,7 +318,7 @@ mod tests {
             serde_json::json!({ "nodes": [view(A, "home-7"), view(B, "twin")] })
         });
         let found = nodes(&api, &["Home-7", "twin", "home-7"].map(String::from)).await.unwrap();
-        assert_eq!(found.into_iter().map(|view| view.node).collect::<Vec<_>>(), [B, A]);
+        assert_eq!(found.into_iter().map(|view| view.node.to_string()).collect::<Vec<_>>(), [B, A]);
     }
 
     #[tokio::test]

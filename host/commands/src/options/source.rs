@@ -1,5 +1,6 @@
 //! Options of commands that read: the node to ask, and the read level.
 
+use api::operation::Read;
 use clap::{Args, ValueEnum};
 use futures_util::future::BoxFuture;
 use kernel::NodeId;
@@ -84,22 +85,22 @@ impl ReadOptions {
         self.connection.output
     }
 
-    /// Reads a route and prints it.
+    /// Reads an answer and prints it.
     pub async fn show<T: DeserializeOwned>(
         &self,
-        route: &str,
+        call: impl Into<Read<T>>,
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        self.show_from(&self.api()?, route, table).await
+        self.show_from(&self.api()?, call, table).await
     }
 
     /// Like [`Self::show`], with a client that the command has already.
     pub async fn show_from<T: DeserializeOwned>(
         &self,
         api: &ApiClient,
-        route: &str,
+        call: impl Into<Read<T>>,
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        self.output().show(&api.get(route).await?, table)
+        self.output().show(&api.get(call).await?, table)
     }
 }

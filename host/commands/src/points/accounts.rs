@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use api::op;
+use api::operation::Call;
 use api::points::{AccountView, Entries, EntriesTotal};
 use api::problem::Code;
 use clap::Args;
@@ -57,13 +59,13 @@ impl Accounts {
             node => self.source.locate(node).await.map(|(api, node)| (api, node.to_string()))?,
         };
 
-        let entries = format!("/v1/accounts/{key}/entries");
+        let entries = Call::by_text::<op::Entries>(&key);
         if let Some(file) = &self.csv {
-            let route = format!("{entries}?format=csv{period}{}", self.source.parameter());
-            return export::download(&api, &route, file, self.force, self.source.output()).await;
+            let call = entries.with(&format!("format=csv{period}{}", self.source.parameter()));
+            return export::download(&api, call, file, self.force, self.source.output()).await;
         }
 
-        let account = match api.get(&format!("/v1/accounts/{key}")).await {
+        let account = match api.get(Call::by_text::<op::Account>(&key)).await {
             // A removed member has no balances, but it may still have entries.
             Err(failure) if failure.has_code(Code::UnknownAccount) => serde_json::json!({ "key": key }),
             account => account?,

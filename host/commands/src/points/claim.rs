@@ -140,7 +140,7 @@ impl Claims<'_> {
     }
 
     fn payload(&self, node: NodeId, sequence: u64, expires_ms: u64) -> ClaimPayload {
-        let node = (node != self.signer()).then(|| node.to_string());
+        let node = (node != self.signer()).then(|| node.into());
         ClaimPayload { node, ..claim_payload(&self.signing.cluster, sequence, expires_ms, self.amount, self.to) }
     }
 

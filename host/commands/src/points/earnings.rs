@@ -6,6 +6,8 @@ mod tables;
 use std::path::PathBuf;
 
 use api::json::to_json;
+use api::op;
+use api::operation::Read;
 use clap::Args;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -76,7 +78,7 @@ impl Earnings {
         let query = format!("&by={}{period}", self.by);
 
         let shown = match selections.as_slice() {
-            [selection] => self.show(&api, &format!("/v1/earnings?{selection}{query}")).await,
+            [selection] => self.show(&api, op::Earnings.with(&format!("{selection}{query}"))).await,
             several => batches::read(&api, several, &query).await.and_then(|sum| self.show_sum(&sum)),
         };
         let Err(failure) = shown else { return Ok(()) };
@@ -89,12 +91,12 @@ impl Earnings {
         Err(resolve::suggest_name(&api, &names, failure).await)
     }
 
-    async fn show(&self, api: &ApiClient, route: &str) -> Result<(), Failure> {
+    async fn show(&self, api: &ApiClient, call: Read<api::points::Earnings>) -> Result<(), Failure> {
         if let Some(file) = &self.csv {
-            let route = format!("{route}&format=csv{}", self.source.parameter());
-            return export::download(api, &route, file, self.force, self.source.output()).await;
+            let call = call.with("format=csv").with(&self.source.parameter());
+            return export::download(api, call, file, self.force, self.source.output()).await;
         }
-        self.source.output().show(&api.get(route).await?, |answer| tables::text(answer, terminal_width()))
+        self.source.output().show(&api.get(call).await?, |answer| tables::text(answer, terminal_width()))
     }
 
     /// Shows the sum of several answers as [`Self::show`] shows one.

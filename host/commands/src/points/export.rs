@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use api::operation::Read;
 use serde_json::json;
 
 use crate::client::ApiClient;
@@ -9,16 +10,16 @@ use crate::failure::Failure;
 use crate::files::{Destination, Existing};
 use crate::options::output::OutputOptions;
 
-/// Downloads a route to a file or a stream.
-pub(crate) async fn download(
+/// Downloads an answer to a file or a stream.
+pub(crate) async fn download<A>(
     api: &ApiClient,
-    route: &str,
+    call: Read<A>,
     file: &Path,
     force: bool,
     output: OutputOptions,
 ) -> Result<(), Failure> {
     let destination = Destination::find(file, Existing::ReplaceIf(force))?;
-    let bytes = destination.download(api, route).await?;
+    let bytes = destination.download(api, call).await?;
     report(&destination, file, bytes, output)
 }
 

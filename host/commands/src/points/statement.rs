@@ -1,5 +1,6 @@
 //! Reads statements from a super.
 
+use api::op;
 use api::points::{HoldingView, StatementView, StatementsView};
 use clap::{Args, Subcommand};
 
@@ -27,7 +28,7 @@ impl StatementCommand {
         match self {
             Self::Get(get) => get.run().await,
             Self::Status(status) => {
-                let answer = status.reading.api()?.get_even_without_leader("/v1/statements").await?;
+                let answer = status.reading.api()?.get_even_without_leader(op::Statements).await?;
                 status.reading.output().show(&answer, status_text)
             }
             Self::Verify(verify) => verify.run(),
@@ -57,8 +58,8 @@ pub struct GetStatement {
 impl GetStatement {
     async fn run(self) -> Result<(), Failure> {
         let (api, node) = self.reading.locate(self.node.as_deref()).await?;
-        let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
-        self.reading.show_from(&api, &format!("/v1/statements/{node}{query}"), holding_text).await
+        let query = self.round.map(|round| format!("round={round}")).unwrap_or_default();
+        self.reading.show_from(&api, op::NodeStatement(node).with(&query), holding_text).await
     }
 }
 

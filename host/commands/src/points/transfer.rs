@@ -60,8 +60,7 @@ impl Transfer {
 
         let payload = |expires_ms| {
             let cluster = signing.cluster.to_string();
-            let to = to.to_string();
-            TransferPayload { cluster, sequence, expires_ms, to, amount: self.amount }
+            TransferPayload { cluster, sequence, expires_ms, to: to.into(), amount: self.amount }
         };
         let answer = sign.send(&api, &signing, &[signer], source.output, payload).await;
 

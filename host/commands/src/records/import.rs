@@ -12,10 +12,10 @@ mod upload;
 use std::path::{Path, PathBuf};
 
 use api::json::to_json;
+use api::op;
 use api::problem::Code;
 use api::records::{ImportedRecords, RecordRange};
 use clap::Args;
-use http::Method;
 use kernel::model::records::RecordSet;
 use serde_json::{Value, json};
 
@@ -135,7 +135,7 @@ fn explain_wrong_role(failure: Failure) -> Failure {
 /// Returns why the node has refused the keys. The records of the known sets can still be imported then.
 async fn send_keys(api: &ApiClient, keys: &Path) -> Result<Option<Failure>, Failure> {
     let envelope = read_signed_keys(keys)?;
-    match api.send(Method::POST, "/v1/records/import/keys", &envelope).await {
+    match api.send(op::ImportKeys, &envelope).await {
         Ok(answer) => sets::note_changed_sets(&answer).map(|()| None),
         Err(failure) if failure.has_code(Code::NotImported) => Ok(Some(failure)),
         Err(failure) => Err(failure),

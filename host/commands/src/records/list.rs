@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::op;
 use api::records::{MissingRecords, RecordsPage};
 use clap::Args;
 use kernel::{Digest, NodeId};
@@ -74,7 +75,7 @@ impl List {
         let api = self.source.with_level(self.source.connection.node_api()?);
         let reading = self.reader.client(&api)?;
         let listing =
-            Listing::new(pages::List::new(&reading, "/v1/records", "records").with(&query), self.source.output());
+            Listing::new(pages::List::new(&reading, op::Records, "records").with(&query), self.source.output());
 
         let none = |is_complete| match (query.is_empty(), is_complete) {
             (true, _) => "no sealed records",

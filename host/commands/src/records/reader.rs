@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use api::key_token::Scope;
+use api::operation::Read;
 use api::problem::Code;
 use clap::Args;
 use serde_json::Value;
@@ -41,7 +42,7 @@ impl ReaderOptions {
         if failure.has_code(Code::NoToken) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
     }
 
-    pub(super) async fn get(&self, api: &ApiClient, route: &str) -> Result<Value, Failure> {
-        self.client(api)?.get(route).await.map_err(|failure| self.explain(failure))
+    pub(super) async fn get<A>(&self, api: &ApiClient, call: impl Into<Read<A>>) -> Result<Value, Failure> {
+        self.client(api)?.get(call).await.map_err(|failure| self.explain(failure))
     }
 }

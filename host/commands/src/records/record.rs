@@ -2,9 +2,12 @@
 
 use api::change::{Changed, Reason};
 use api::envelope::from_base64;
+use api::kinds::RecordState;
+use api::op;
+use api::operation::Call;
 use api::records::{CertificateView, RecordView, RetryBody};
+use api::typed::Typed;
 use clap::{Args, Subcommand};
-use http::Method;
 
 use super::import::Import;
 use super::list::List;
@@ -57,7 +60,11 @@ pub(super) fn body_of(record: &RecordView) -> Option<Vec<u8>> {
 
 /// Why an answer has no body.
 pub(super) fn without_body(record: &RecordView) -> &'static str {
-    if record.state == "refused" { "not stored, because the record was refused" } else { "not stored by this node" }
+    if record.state == RecordState::Refused {
+        "not stored, because the record was refused"
+    } else {
+        "not stored by this node"
+    }
 }
 
 /// Why a record was refused; empty if it was signed.
@@ -66,8 +73,8 @@ pub(super) fn reason_of(certificate: Option<&CertificateView>) -> &str {
 }
 
 /// The validators also sign a refusal, but a reader takes "signed" for an acceptance.
-pub(super) fn signers_label(state: &str) -> &'static str {
-    if state == "refused" { "refused by" } else { "signed by" }
+pub(super) fn signers_label(state: &Typed<RecordState>) -> &'static str {
+    if *state == RecordState::Refused { "refused by" } else { "signed by" }
 }
 
 pub(super) fn signers(certificate: &CertificateView) -> String {
@@ -99,7 +106,7 @@ impl Get {
     async fn run(self) -> Result<(), Failure> {
         let api = self.source.node_api()?;
         let asked = resolve::record(&self.digest)?;
-        let answer = self.reader.get(&api, &format!("/v1/records/{asked}")).await?;
+        let answer = self.reader.get(&api, Call::by_text::<op::Record>(&asked)).await?;
 
         let record: RecordView = decode(&answer)?;
         check_digest(&record, &asked).map_err(|why| {
@@ -111,8 +118,8 @@ impl Get {
         }
 
         let body = body_of(&record).ok_or_else(|| {
-            let hint = match record.state.as_str() {
-                "refused" => "only validators have it, for an hour after the refusal",
+            let hint = match record.state.known() {
+                Some(RecordState::Refused) => "only validators have it, for an hour after the refusal",
                 _ => "ask a follower or a validator",
             };
             Failure::new(format!("the body is {}", without_body(&record)), hint)
@@ -185,7 +192,7 @@ pub struct Retry {
 impl Retry {
     async fn run(self) -> Result<(), Failure> {
         let body = RetryBody { batch: self.batch, all: self.all, reason: self.reason };
-        let answer = self.connection.operator_api()?.send(Method::POST, "/v1/records/retry", &body).await?;
+        let answer = self.connection.operator_api()?.send(op::RetryRecords, &body).await?;
         self.connection.output.show(&answer, |retried: &Changed| match self.batch {
             Some(batch) => format!("retrying batch {batch}\n"),
             None if retried.changed == 0 => "all batches are sealed; nothing to retry\n".into(),
@@ -212,7 +219,7 @@ pub struct AcceptLoss {
 impl AcceptLoss {
     async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
-        let answer = self.connection.operator_api()?.send(Method::POST, "/v1/records/accept-loss", &body).await?;
+        let answer = self.connection.operator_api()?.send(op::AcceptLoss, &body).await?;
         self.connection.output.show(&answer, |accepted: &Changed| match accepted.changed {
             0 => "no record is lost; nothing to accept\n".into(),
             count => format!("accepted the loss of {}\n", pluralize(&count, "record", "records")),

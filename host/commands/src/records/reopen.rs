@@ -2,9 +2,9 @@
 
 use api::change::Changed;
 use api::directory::{KnownSet, SetName};
+use api::op;
 use api::records::ReopenSetBody;
 use clap::Args;
-use http::Method;
 use kernel::model::records::Tenure;
 
 use super::sets::{NEW_KEYS_ADVICE, find_set, read_directory, sets_text};
@@ -57,7 +57,7 @@ impl ReopenSet {
         }
 
         let body = ReopenSetBody { set: set.name.to_string(), until_ms: self.until, reason: self.reason };
-        let answer = api.send(Method::POST, "/v1/validators/sets/reopen", &body).await?;
+        let answer = api.send(op::ReopenSet, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: the set {} is open until {} already\n", set.name, time(end_ms)),
             _ => format!("the set {} is open until {}; {NEW_KEYS_ADVICE}\n", set.name, time(end_ms)),

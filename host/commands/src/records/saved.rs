@@ -6,6 +6,7 @@ pub(super) mod keys;
 pub mod ranges;
 
 use api::header::Header;
+use api::kinds::RecordState;
 use api::records::{CertificateView, RecordView, SignatureView, SignedTimeView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -25,7 +26,7 @@ pub(crate) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
     if proof.sequence() != view.sequence {
         return Err("its sequence number does not match its position in the batch".into());
     }
-    if proof.verdict.name() != view.state {
+    if view.state != RecordState::of(&proof.verdict) {
         return Err("its state does not match the signed verdict".into());
     }
     proof.check(digest).map_err(|why| why.to_string())?;

@@ -3,9 +3,10 @@
 use api::change::Changed;
 use api::directory::{Directory, KnownSet, SetName, SetStatus, TenureView, parse_genesis};
 use api::json::to_json;
+use api::op;
+use api::operation::Call;
 use api::records::SetsBody;
 use clap::Args;
-use http::Method;
 use kernel::NodeId;
 use kernel::model::records::validators::least_quorum;
 use kernel::model::records::{Span, Tenure};
@@ -54,7 +55,7 @@ impl SetView {
 
 /// Reads the directory of a super that has seen all earlier changes.
 pub(super) async fn read_directory(api: &ApiClient) -> Result<Directory, Failure> {
-    let envelope = api.get("/v1/directory").await?.to_string();
+    let envelope = api.get(op::Directory).await?.to_string();
     open_keys(&envelope).map(|(directory, _)| directory).map_err(Failure::plain)
 }
 
@@ -73,7 +74,7 @@ pub struct ListSets {
 
 impl ListSets {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let directory: Directory = self.connection.api()?.read("/v1/validators/keys").await?;
+        let directory: Directory = self.connection.api()?.read(op::ValidatorKeys).await?;
         let sets: Vec<KnownSet<'_>> = directory.known_sets().collect();
 
         let views: Vec<SetView> = sets.iter().map(SetView::of).collect();
@@ -175,9 +176,9 @@ impl WithdrawSets {
             })?;
         }
 
-        let route = if self.undo { "/v1/validators/sets/reinstate" } else { "/v1/validators/sets/withdraw" };
+        let call = if self.undo { Call::from(op::ReinstateSets) } else { op::WithdrawSets.into() };
         let body = SetsBody { sets: self.sets.iter().map(ToString::to_string).collect(), reason: self.reason };
-        let answer = api.send(Method::POST, route, &body).await?;
+        let answer = api.send(call, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| result_text(answer.changed, self.undo))
     }
 }

@@ -3,10 +3,13 @@
 
 use std::time::Duration;
 
+use api::envelope::Envelope;
+use api::kinds::RecordState;
+use api::op;
+use api::operation::Call;
 use api::problem::Code;
 use api::records::Submitted;
 use clap::ValueEnum;
-use http::Method;
 use kernel::Digest;
 use kernel::model::records::review::POLICY_FAULT_REASON;
 use serde_json::Value;
@@ -31,14 +34,13 @@ pub(crate) enum WaitFor {
 }
 
 impl WaitFor {
-    /// The route that submits a record. `expires_ms` is for a record whose author is the node.
-    pub(super) fn route(self, expires_ms: Option<u64>) -> String {
-        match (self, expires_ms) {
-            (Self::Ordered, None) => "/v1/records".into(),
-            (Self::Ordered, Some(expires_ms)) => format!("/v1/records?expires_ms={expires_ms}"),
-            (Self::Sealed, None) => "/v1/records?wait=sealed".into(),
-            (Self::Sealed, Some(expires_ms)) => format!("/v1/records?wait=sealed&expires_ms={expires_ms}"),
-        }
+    /// The call that submits a record. `expires_ms` is for a record whose author is the node.
+    pub(super) fn call(self, expires_ms: Option<u64>) -> Call<Envelope, Submitted> {
+        let wait = match self {
+            Self::Ordered => "",
+            Self::Sealed => "wait=sealed",
+        };
+        op::SubmitRecord.with(wait).with(&expires_ms.map(|ms| format!("expires_ms={ms}")).unwrap_or_default())
     }
 }
 
@@ -61,7 +63,7 @@ pub(crate) struct Submission {
 impl Submission {
     /// Sends a signed record.
     pub async fn send(&self, api: &ApiClient, record: &Request) -> Result<Value, Failure> {
-        api.send(Method::POST, &self.wait.route(None), &record.envelope()).await
+        api.send(self.wait.call(None), &record.envelope()).await
     }
 
     /// Waits for the node's answer, and calls `notify` with advice if it is late. A user who gives up would otherwise
@@ -84,14 +86,16 @@ impl Submission {
             .map(|fee| format!("; its fee of {fee} is paid, and is not returned"))
             .unwrap_or_default();
 
-        let failure = match receipt.state.as_ref() {
-            "signed" => return Ok(answer),
-            "ordered" if self.wait == WaitFor::Ordered => return Ok(answer),
-            "refused" if reason_of(receipt.certificate.as_ref()) == POLICY_FAULT_REASON => Failure::new(
-                format!("the validators refused the record {digest}: {POLICY_FAULT_REASON}{charged}"),
-                "the signing policy has failed on it, and this verdict is final. Tell the operator; the validators' logs have the fault",
-            ),
-            "refused" => Failure::new(
+        let failure = match receipt.state.known() {
+            Some(RecordState::Signed) => return Ok(answer),
+            Some(RecordState::Ordered) if self.wait == WaitFor::Ordered => return Ok(answer),
+            Some(RecordState::Refused) if reason_of(receipt.certificate.as_ref()) == POLICY_FAULT_REASON => {
+                Failure::new(
+                    format!("the validators refused the record {digest}: {POLICY_FAULT_REASON}{charged}"),
+                    "the signing policy has failed on it, and this verdict is final. Tell the operator; the validators' logs have the fault",
+                )
+            }
+            Some(RecordState::Refused) => Failure::new(
                 format!(
                     "the validators refused the record {digest}: {}{charged}",
                     reason_of(receipt.certificate.as_ref())
@@ -104,7 +108,7 @@ impl Submission {
             ),
         };
 
-        Err(failure.with("digest", digest).with("state", receipt.state).with("fee", receipt.fee))
+        Err(failure.with("digest", digest).with("state", receipt.state.as_str()).with("fee", receipt.fee))
     }
 
     /// Adds the digest and the next steps to the failure of a request.
@@ -244,7 +248,10 @@ mod tests {
 
     #[test]
     fn a_refused_record_is_not_called_signed() {
-        assert_eq!([signers_label("refused"), signers_label("signed")], ["refused by", "signed by"]);
+        assert_eq!(
+            [RecordState::Refused, RecordState::Signed].map(|state| signers_label(&state.into())),
+            ["refused by", "signed by"]
+        );
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use api::header::Header;
+use api::op;
 use api::payload::PayloadKind;
-use api::status::Status;
 use api::text::shell_word;
 use clap::Args;
 use config::input;
@@ -98,7 +98,7 @@ impl Submit {
         {
             let digest = envelope.ok().map(|signed| Record::new(signed.signer, signed.payload, None).digest());
             let submission = self.submission(digest, None);
-            return self.finish(&submission, api.send_bytes(&self.wait.route(None), body, &id.nonce).await);
+            return self.finish(&submission, api.send_bytes(self.wait.call(None), body, Some(&id.nonce)).await);
         }
 
         let mut digest = None;
@@ -109,8 +109,8 @@ impl Submit {
         }
 
         let submission = self.submission(digest, Some(&id));
-        let route = self.wait.route(id.expires_ms());
-        let answer = submission.wait_for(Box::pin(api.send_bytes(&route, body, &id.nonce)), note_in_terminal).await;
+        let sent = api.send_bytes(self.wait.call(id.expires_ms()), body, Some(&id.nonce));
+        let answer = submission.wait_for(sent, note_in_terminal).await;
         self.finish(&submission, answer)
     }
 
@@ -167,7 +167,7 @@ fn note_in_terminal(text: &str) {
 
 /// The node's key, and its cluster with the time. `None` if the node shows them only for a token.
 async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, Failure> {
-    let Some(status) = unless_private(api.read::<Status>("/v1/status").await)? else { return Ok(None) };
+    let Some(status) = unless_private(api.read(op::Status).await)? else { return Ok(None) };
     let signing = SigningContext::of(&status, system_time_ms())?;
     Ok(status.node.known().map(|node| (node, signing)))
 }

@@ -1,10 +1,10 @@
 //! Commands for the set of validators.
 
 use api::change::{Changed, Reason};
+use api::op;
 use api::problem::Code;
 use api::records::{ValidatorView, ValidatorsView};
 use clap::{Args, Subcommand};
-use http::Method;
 use serde::de::IgnoredAny;
 
 use super::reader::ReaderOptions;
@@ -17,8 +17,6 @@ use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::{KeyedAddress, parse_keyed_address};
 use crate::text::{Columns, field, note, pairs, pluralize, short};
-
-const ROUTE: &str = "/v1/validators";
 
 /// Show and change the validators, which sign users' records
 #[derive(Debug, Subcommand)]
@@ -63,7 +61,7 @@ pub struct ListValidators {
 
 impl ListValidators {
     async fn run(self) -> Result<(), Failure> {
-        let answer = self.reading.api()?.get_even_without_leader(ROUTE).await?;
+        let answer = self.reading.api()?.get_even_without_leader(op::Validators).await?;
         self.reading.output().show(&answer, validators_text)
     }
 }
@@ -156,10 +154,10 @@ pub struct Keys {
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.api()?;
-        let directory = match self.reader.get(&api, "/v1/directory").await {
+        let directory = match self.reader.get(&api, op::Directory).await {
             // An author may know only the node that takes its records.
             Err(failure) if failure.has_code(Code::WrongRole) => {
-                let copy = self.reader.get(&api, "/v1/validators/keys").await?;
+                let copy = self.reader.get(&api, op::ValidatorKeys).await?;
                 note(
                     "note: this is the node's unsigned copy; ask a super if you do not trust the node, and for backups",
                 );
@@ -197,13 +195,13 @@ impl AddValidator {
     async fn run(self) -> Result<(), Failure> {
         let KeyedAddress { key, address } = &self.node;
         let body = api::records::AddValidator {
-            node: key.to_string(),
+            node: key.into(),
             address: address.clone(),
             name: self.name,
             reason: self.reason,
         };
 
-        let answer = self.connection.operator_api()?.send(Method::POST, ROUTE, &body).await?;
+        let answer = self.connection.operator_api()?.send(op::AddValidator, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("{key} is in the set of validators already\n"),
             _ => format!("added {key} to the set of validators\n"),
@@ -238,8 +236,8 @@ impl RemoveValidator {
         let api = self.connection.operator_api()?;
         let key = resolve::validator(&api, &self.node).await?;
         let body = Reason { reason: self.reason };
-        let force = if self.force { "?force=true" } else { "" };
-        let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}{force}"), &body).await?;
+        let force = if self.force { "force=true" } else { "" };
+        let answer = api.send(op::RemoveValidator(key).with(force), &body).await?;
         self.connection.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))?;
 
         // Only the directory after the removal shows whether the set that has just ended has sealed anything.

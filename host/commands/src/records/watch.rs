@@ -2,6 +2,9 @@
 
 use api::events::RecordsLaggedEvent;
 use api::kinds::LAGGED;
+use api::kinds::RecordState;
+use api::op;
+use api::operation::Read;
 use api::records::RecordView;
 use clap::Args;
 use kernel::IdPrefix;
@@ -65,7 +68,7 @@ impl Watch {
             return printer.export(&self.source.node_api()?).await;
         }
 
-        let stream = LiveStream::new(self.source.node_apis()?, printer.route());
+        let stream = LiveStream::new(self.source.node_apis()?, printer.call());
         Err(stream.follow(|event| printer.print_event(event)).await)
     }
 }
@@ -83,7 +86,7 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     async fn export(mut self, api: &ApiClient) -> Result<(), Failure> {
-        let body = api.stored_events(&self.route(), None).await?;
+        let body = api.stored_events(self.call(), None).await?;
         if !body.has_end_mark() {
             self.faults
                 .push("a proxy drops the header Pingward-End-Mark, so nothing shows that the answer is whole".into());
@@ -112,11 +115,11 @@ impl Printer<'_> {
         Err(Failure::new(message, hint).at(api.address()).with("records", self.printed))
     }
 
-    fn route(&self) -> String {
+    fn call(&self) -> Read<String> {
         // The node selects by complete keys only.
         let author = self.watch.author.as_ref().map(IdPrefix::digits).filter(|digits| digits.len() == 64);
         let query = query_parameters(&[("after", &self.place), ("author", &author.map(Into::into))]);
-        format!("/v1/records/watch{}", query.replacen('&', "?", 1))
+        op::WatchRecords.with(&query)
     }
 
     async fn print_all(&mut self, mut events: EventReader) -> Result<(), Failure> {
@@ -160,7 +163,7 @@ impl Printer<'_> {
 
         match self.watch.source.output.output {
             Format::Json => {
-                self.lacks_bodies |= record.state == "signed" && record.body.is_none();
+                self.lacks_bodies |= record.state == RecordState::Signed && record.body.is_none();
                 print_part(&format!("{}\n", json!({ "place": place, "record": data })))?;
             }
             Format::Table => print_part(&record_line(&record))?,

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::directory::{Directory, Signers, ValidatorEntry};
+use api::op;
 use kernel::model::records::{ProofScope, RecordSet, SealedBatch};
 use kernel::restore::backup::inventory::DueRecords;
 use tokio::time::{Instant, sleep};
@@ -53,14 +54,14 @@ impl RecordSource<'_> {
 async fn fetch_page(api: &ApiClient, validator: &str, records: &RecordSet) -> Result<Vec<SealedBatch>, Failure> {
     let ranges: Vec<String> =
         records.ranges().map(|(genesis, range)| format!("{genesis}:{}-{}", range.start(), range.end())).collect();
-    let route = format!("/v1/cluster/backup/records?validator={validator}&records={}", ranges.join(","));
+    let call = op::BackupRecords.with(&format!("validator={validator}&records={}", ranges.join(",")));
 
     let mut bytes = Vec::new();
     let mut append = |piece: &[u8]| {
         bytes.extend_from_slice(piece);
         if bytes.len() > MAX_PAGE_BYTES { Err(Failure::plain("the super's answer is too long")) } else { Ok(()) }
     };
-    api.download(&route, &mut append).await?;
+    api.download(call, &mut append).await?;
     read_import(&bytes).map_err(|error| Failure::plain(error.to_string()))
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::status::Status;
+use api::op;
 use clap::{Args, ValueEnum};
 use config::Config;
 use local::files::SOCKET_FILE;
@@ -96,17 +96,17 @@ impl Health {
             None => self.connection.node_api()?,
         };
 
-        let (word, route) = match self.probe {
-            Probe::Started => ("started", "/startupz"),
-            Probe::Live => ("live", "/livez"),
-            Probe::Ready => ("ready", "/readyz"),
-        };
         let mut first_sign = None;
         let mut keep_first = |piece: &[u8]| {
             first_sign = first_sign.or(piece.trim_ascii_start().first().copied());
             Ok(())
         };
-        api.download(route, &mut keep_first).await?;
+        let (word, download) = match self.probe {
+            Probe::Started => ("started", api.download(op::Startupz, &mut keep_first)),
+            Probe::Live => ("live", api.download(op::Livez, &mut keep_first)),
+            Probe::Ready => ("ready", api.download(op::Readyz, &mut keep_first)),
+        };
+        download.await?;
 
         // Many web servers answer every path with a page.
         if first_sign == Some(b'<') {
@@ -124,7 +124,7 @@ async fn refuse_other_node(config: &Config, api: &ApiClient) -> Result<(), Failu
     }
 
     // A node that is stopped, starting or private has no status. The probe then decides.
-    let Ok(status) = api.read::<Status>("/v1/status").await else { return Ok(()) };
+    let Ok(status) = api.read(op::Status).await else { return Ok(()) };
     let is_own = match NodeKey::load(&config.key_file) {
         Ok(key) => status.node == key.id(),
         // Other users cannot read the key.

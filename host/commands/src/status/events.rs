@@ -3,12 +3,15 @@
 mod sentences;
 
 use api::events::EventKind;
+use api::op;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use rest::bus::STORED_EVENTS;
 pub use sentences::change_text;
 use sentences::line;
 use serde_json::json;
+
+use api::operation::Read;
 
 use crate::block_on;
 use crate::failure::Failure;
@@ -54,8 +57,8 @@ impl Watch {
     }
 
     async fn follow(self) -> Result<(), Failure> {
-        let route = self.route(self.limit.map_or(RECENT, usize::from));
-        let stream = LiveStream::new(self.source.node_apis()?, route);
+        let call = self.call(self.limit.map_or(RECENT, usize::from));
+        let stream = LiveStream::new(self.source.node_apis()?, call);
         Err(stream.follow(|event| print_part(&self.text(&event))).await)
     }
 
@@ -66,8 +69,8 @@ impl Watch {
 
         // A table reads one more event than it shows, to learn whether there are earlier ones.
         let is_table = output.output == Format::Table;
-        let route = self.route(limit.map_or(STORED_EVENTS, |limit| STORED_EVENTS.min(limit + usize::from(is_table))));
-        let mut reader = EventReader::new(api.stored_events(&route, None).await?);
+        let call = self.call(limit.map_or(STORED_EVENTS, |limit| STORED_EVENTS.min(limit + usize::from(is_table))));
+        let mut reader = EventReader::new(api.stored_events(call, None).await?);
 
         let mut lines = Vec::new();
         while let Some(event) = reader.next_event().await? {
@@ -86,9 +89,9 @@ impl Watch {
         Ok(())
     }
 
-    fn route(&self, recent: usize) -> String {
+    fn call(&self, recent: usize) -> Read<String> {
         let kinds = if self.kinds.is_empty() { String::new() } else { format!("&kinds={}", self.kinds.join(",")) };
-        format!("/v1/events?recent={recent}{kinds}")
+        op::Events.with(&format!("recent={recent}{kinds}"))
     }
 
     fn text(&self, event: &Event) -> String {

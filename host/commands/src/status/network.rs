@@ -1,6 +1,8 @@
 //! What the status of a super says about the whole network: its health, the nodes in trouble, and the pay.
 
 use api::members::{MemberSummary, NodeGroup, StateView, since_clause};
+use api::op;
+use api::operation::Read;
 use api::points::Rewards;
 use api::policies::PoliciesView;
 use api::status::NetworkHealth;
@@ -45,20 +47,24 @@ struct TroubledNode {
 
 impl Network {
     pub(super) async fn read(api: &ApiClient) -> Self {
-        let summary = read::<MemberSummary>(api, "/v1/followers/summary?read=local", "the health of the network").await;
+        let summary =
+            read::<MemberSummary, _>(api, op::MemberSummary.with("read=local"), "the health of the network").await;
         let Some(summary) = summary else { return Self::default() };
 
         let mut opening = health_text(&summary.health);
-        if let Some(troubles) = read::<Troubles>(api, "/v1/page/nodes?read=local", "which nodes are not up").await {
+        if let Some(troubles) =
+            read::<Troubles, _>(api, op::PageNodes.with("read=local"), "which nodes are not up").await
+        {
             opening.push_str(&troubles.text());
         }
 
         let mut pay = Rows::new();
-        if let Some(policies) = read::<PoliciesView>(api, "/v1/policies?read=local", "the reward policy").await {
+        if let Some(policies) = read::<PoliciesView, _>(api, op::Policies.with("read=local"), "the reward policy").await
+        {
             let active = policies.slots.reward.active;
             pay.extend(active.map(|policy| ("reward policy", field(&policy.name))));
         }
-        if let Some(rewards) = read::<Rewards>(api, "/v1/rewards?limit=1&read=local", "the points").await {
+        if let Some(rewards) = read::<Rewards, _>(api, op::Rewards.with("limit=1&read=local"), "the points").await {
             pay.push(("points earned", field(&rewards.total_issued)));
         }
         Self { opening, pay }
@@ -66,8 +72,8 @@ impl Network {
 }
 
 /// The rows of a super matter most when it is in trouble, so a failure of another read is only a warning.
-async fn read<T: DeserializeOwned>(api: &ApiClient, route: &str, what: &str) -> Option<T> {
-    api.read_if_offered(route).await.unwrap_or_else(|failure| {
+async fn read<T: DeserializeOwned, A>(api: &ApiClient, call: Read<A>, what: &str) -> Option<T> {
+    api.read_if_offered(call).await.unwrap_or_else(|failure| {
         note(&format!("warning: cannot read {what}: {}", failure.message));
         None
     })

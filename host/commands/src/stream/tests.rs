@@ -40,7 +40,7 @@ async fn follow(apis: Vec<ApiClient>) -> (Vec<String>, String) {
         kinds.push(event.kind);
         Ok(())
     };
-    let failure = LiveStream::new(apis, "/v1/events?recent=2".into()).follow(show).await;
+    let failure = LiveStream::new(apis, op::Events.with("recent=2")).follow(show).await;
     (kinds, failure.message)
 }
 

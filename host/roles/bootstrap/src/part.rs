@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use api::directory::Directory;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::status::{Check, Status};
 use axum::Json;
@@ -33,7 +35,14 @@ impl RoleApi for BootstrapPart {
     }
 
     fn links(&self) -> &'static [&'static str] {
-        &["/v1/status", "/v1/directory", "/v1/problems", "/readyz", "/metrics", "/openapi.json"]
+        &[
+            op::Status::PATH,
+            op::Directory::PATH,
+            op::Problems::PATH,
+            op::Readyz::PATH,
+            op::Metrics::PATH,
+            op::Description::PATH,
+        ]
     }
 
     fn status(self: Arc<Self>, _: &App, common: Status, _: Addresses) -> Answer<'_, Response> {
@@ -75,7 +84,7 @@ impl RoleApi for BootstrapPart {
     }
 
     fn refusal(&self, role: Role, route: &str) -> Problem {
-        if route == "/v1/records" { no_records() } else { rest::wrong_role(role) }
+        if route == op::Records::PATH { no_records() } else { rest::wrong_role(role) }
     }
 }
 

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use api::events::PolicyEvent;
 use api::json::non_empty;
 use api::policies::{ComingRule, RuleView, RulesView, SlotRules};
+use api::typed::Typed;
 use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex, PolicyEventKind, RoundId};
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};
@@ -86,7 +87,7 @@ impl PolicyChange {
             slot: self.slot.into(),
             policy: policy.map(|policy| policy.digest.into()),
             name: policy.and_then(|policy| non_empty(&policy.name)),
-            what: self.name().into(),
+            what: Typed::read(self.name().into()),
             round: self.round.map(|round| round.0),
             detail: String::new(),
             hint: None,

@@ -224,7 +224,7 @@ mod tests {
         }
 
         let lasting = IncidentView {
-            standing: "warned".into(),
+            standing: Standing::Warned.into(),
             reason: None,
             round: 4,
             time_ms: 4,

@@ -23,9 +23,6 @@ pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<
     Ok(found.await?.map(|operator| (operator, app.part.group.now_ms())))
 }
 
-/// Lists the named operators, also those whose tokens have expired.
-#[utoipa::path(get, path = "/v1/operators", tag = "operator", params(ReadQuery),
-    responses((status = 200, body = Operators)))]
 pub async fn operators(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -40,14 +37,6 @@ pub async fn operators(
     read.await.map(Tagged::uncached)
 }
 
-/// Adds a named operator, whose token is valid on all supers.
-///
-/// `pingward operators add` creates the token and calls this route. The name of an expired token is free again.
-/// The new token expires no later than the named token that adds it.
-///
-/// An admin who sends their own name and role renews their token, for at most as long a time as the old one had.
-#[utoipa::path(post, path = "/v1/operators", tag = "operator", request_body = AddOperator,
-    responses((status = 201, body = OperatorView), (status = 409, description = "operator_exists")))]
 pub async fn add_operator(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -67,12 +56,6 @@ pub async fn add_operator(
     Ok(ChangeResponse(StatusCode::CREATED, operator))
 }
 
-/// Revokes an operator's token on all supers, and frees the name.
-///
-/// The operators and the join tokens for supers and validators that stem from it end too. `changed` counts the operators.
-#[utoipa::path(delete, path = "/v1/operators/{name}", tag = "operator", request_body = Reason,
-    params(("name" = String, Path, description = "Name of the operator")),
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_operator")))]
 pub async fn revoke_operator(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -15,9 +15,6 @@ use crate::members::keys::parse_terms;
 use crate::operate::apply_change;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Lists the permits of join tokens, including invitations.
-#[utoipa::path(get, path = "/v1/permits", tag = "cluster", params(ReadQuery),
-    responses((status = 200, body = Permits)))]
 pub async fn list_permits(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -29,12 +26,6 @@ pub async fn list_permits(
     read.await
 }
 
-/// Lets one node that knows a secret become a super or a validator, or invites followers.
-///
-/// `pingward token create` calls this route, and puts the secret into a join token. The role `operator` is enough
-/// for an invitation without an endpoint; all other permits need `admin`.
-#[utoipa::path(post, path = "/v1/permits", tag = "cluster", request_body = IssuePermit,
-    responses((status = 200, body = Changed)))]
 pub async fn issue_permit(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -60,11 +51,6 @@ pub async fn issue_permit(
     apply_change(&app, by, reason, operation).await
 }
 
-/// Revokes a permit.
-///
-/// A node that has joined with it stays. The permit of a super or a validator needs the role `admin`.
-#[utoipa::path(post, path = "/v1/permits/revoke", tag = "cluster", request_body = RevokePermit,
-    responses((status = 200, body = Changed), (status = 409, description = "no_permit")))]
 pub async fn revoke_permit(
     by: ChangeAuthor,
     State(app): State<App>,

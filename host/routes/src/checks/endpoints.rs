@@ -18,13 +18,6 @@ use crate::operate::{propose_operation, unexpected_reply};
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
-/// Approves the endpoint at which supers check a member, and which the pool publishes.
-///
-/// It replaces the service that the follower declares at its own address. Each super still applies its own rules for
-/// networks and ports. The member is out of the pool until it has passed a check there.
-#[utoipa::path(put, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = EndpointBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ApprovedEndpoint), (status = 409, description = "endpoint_taken")))]
 pub async fn approve_endpoint(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -54,12 +47,6 @@ pub fn parse_endpoint(
     Ok(parsed)
 }
 
-/// Withdraws the approval of a member's endpoint.
-///
-/// Supers then check the service that the follower declares, at the address from which it connects.
-#[utoipa::path(delete, path = "/v1/nodes/{node}/endpoint", tag = "operator", request_body = Reason,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ApprovedEndpoint)))]
 pub async fn withdraw_endpoint(
     by: ChangeAuthor,
     State(app): State<App>,

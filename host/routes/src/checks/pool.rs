@@ -22,7 +22,7 @@ use api::checks::{
 use api::json::nonzero_round;
 use api::problem::Problem;
 use axum::extract::State;
-use axum::response::IntoResponse;
+use axum::response::IntoResponse as _;
 use kernel::model::checks::CheckMode;
 use kernel::rules::checks::pool_basis::PoolBasis;
 use kernel::{Digest, LogIndex, RoundId, State as Cluster};
@@ -233,19 +233,11 @@ pub struct PoolQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns the checked endpoints that may get traffic, all in one response.
-///
-/// The `ETag` covers the members, `state`, `old` and `transport`, but not the round. In every format, the header
-/// `Pingward-Pool` has the `state`. A super that is cut off answers `no_leader`, or with `read=local` a `stale` list.
-#[utoipa::path(get, path = "/v1/pool", tag = "read",
-    params(PoolQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
-    responses((status = 200, content((PoolAnswer = "application/json"), (String = "text/plain"))),
-        (status = 304, description = "nothing changed since the read with this tag")))]
 pub async fn pool(
     State(app): State<App>,
     known: IfNoneMatch,
     QueryParams(query): QueryParams<PoolQuery>,
-) -> Result<impl IntoResponse, Problem> {
+) -> Result<axum::response::Response, Problem> {
     let labels = query.label.unwrap_or_default();
     let filter = Filter { class: query.class, family: query.family, labels, list: query.list };
     let selection = Selection { format: query.format.unwrap_or_default(), filter, sample: query.sample };
@@ -272,7 +264,7 @@ pub async fn pool(
     };
 
     let read = ReadResponse { freshness, applied, body: (response.tag.clone(), response.body.clone()) };
-    Ok(([(POOL_HEADER, response.head.state.name())], Tagged::cacheable(read, &known)))
+    Ok(([(POOL_HEADER, response.head.state.name())], Tagged::cacheable(read, &known)).into_response())
 }
 
 /// Reads the pool, and renders the response unless it is stored. Blocks the thread.

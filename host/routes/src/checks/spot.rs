@@ -17,15 +17,6 @@ use crate::members::no_member;
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
-/// Checks a member's service at once, and updates its place in the pool.
-///
-/// The check changes neither pay nor strikes, and ends no ban or suspension. A failed check has the status 200 too.
-/// Each super allows 6 checks a minute for each of 256 members.
-#[utoipa::path(post, path = "/v1/nodes/{node}/check", tag = "operator",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated request checks again")),
-    responses((status = 200, body = NodeChecked), (status = 409, description = "cannot_check"),
-        (status = 429, description = "too_many_checks")))]
 pub async fn check_node(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,

@@ -5,7 +5,7 @@ use api::problem::Problem;
 use api::status::Conditions;
 use axum::extract::State;
 use axum::http::header;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::pluralize;
 use kernel::model::members::list::is_member_name;
 use kernel::{Digest, NodeId};
@@ -29,20 +29,11 @@ const DARK_GREY: &str = "#2b3340";
 /// Space on each side of a text, pixels.
 const PADDING: usize = 6;
 
-/// Returns a badge with a member's name, its state, and its uptime in the last 90 days.
-///
-/// It shows this super's state, and needs no leader. A replaced key shows its successor, so embedded badges keep
-/// working. Caches may store it for a minute, unless reads need a token.
-#[utoipa::path(get, path = "/v1/nodes/{node}/badge.svg", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
-        ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
-    responses((status = 200, description = "The badge", content_type = "image/svg+xml", body = String),
-        (status = 304, description = "nothing changed since the read with this tag")))]
 pub async fn node_badge(
     State(app): State<App>,
     known: IfNoneMatch,
     PathParam(node): PathParam<NodeId>,
-) -> Result<impl IntoResponse, Problem> {
+) -> Result<Response, Problem> {
     let (has_leader, now_ms) = leader_and_time(&app.part);
     let member = app.read(Freshness::LOCAL, move |state| {
         let node = state.latest_key(&node);
@@ -63,7 +54,7 @@ pub async fn node_badge(
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
     let headers = [(header::CACHE_CONTROL, caching), (header::CONTENT_SECURITY_POLICY, "default-src 'none'")];
-    Ok((headers, Tagged::cacheable(read, &known)))
+    Ok((headers, Tagged::cacheable(read, &known)).into_response())
 }
 
 const fn color_of(state: NodeState) -> &'static str {

@@ -13,10 +13,6 @@ use crate::operate::apply_change;
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
-/// Sets a member's class, a number that is an input of policies.
-#[utoipa::path(put, path = "/v1/nodes/{node}/class", tag = "operator", request_body = ClassBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = Class)))]
 pub async fn class(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -15,10 +15,6 @@ use crate::path::PathParam;
 use crate::response::ReadResponse;
 use crate::rounds::days::member_days;
 
-/// Returns a follower's uptime beside the network's median, and its chance of going down.
-#[utoipa::path(get, path = "/v1/nodes/{node}/forecast", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
-    responses((status = 200, body = NodeForecast)))]
 pub async fn node_forecast(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
@@ -34,11 +30,6 @@ pub async fn node_forecast(
     read.await?.transpose()
 }
 
-/// Returns the network's median uptime, and how many nodes are expected to go down.
-///
-/// `/v1/nodes?sort=-down_6h_percent` ranks the nodes.
-#[utoipa::path(get, path = "/v1/forecast", tag = "read", params(ReadQuery),
-    responses((status = 200, body = NetworkForecast)))]
 pub async fn network_forecast(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -46,11 +37,6 @@ pub async fn network_forecast(
     app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, views::network_forecast).await
 }
 
-/// Learns the two constants of the forecast from the last month, and scores them beside the current ones.
-///
-/// This changes nothing. It needs an operator, because it can take seconds.
-#[utoipa::path(get, path = "/v1/forecast/fit", tag = "read", params(ReadQuery),
-    responses((status = 200, body = ForecastFit), (status = 409, description = "too_little_history")))]
 pub async fn fit_forecast(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

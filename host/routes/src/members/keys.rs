@@ -34,8 +34,6 @@ list_query! {
     }
 }
 
-/// Lists the keys that are expelled or replaced, and those that are admitted and have not joined yet.
-#[utoipa::path(get, path = "/v1/keys", tag = "operator", params(KeysQuery), responses((status = 200, body = Keys)))]
 pub async fn keys(State(app): State<App>, QueryParams(query): QueryParams<KeysQuery>) -> Result<Tagged<Keys>, Problem> {
     check_word("status", query.status.as_deref(), &["admitted", "expelled", "replaced"])?;
     let limit = query.limit(MAX_PAGE_ITEMS)?;
@@ -90,14 +88,6 @@ pub fn parse_terms(
     })
 }
 
-/// Lets a key join without an invitation.
-///
-/// This also works for a follower of a release that knows no invitations. Nothing changes for a member. The role
-/// `admin` is needed for an `endpoint`, and for an expelled key: admitting it takes the expulsion back.
-#[utoipa::path(post, path = "/v1/keys/{key}/admit", operation_id = "admit_key", tag = "operator", request_body = AdmitBody,
-    params(("key" = String, Path, description = "Public key of the node, 64 hex digits", pattern = "^[0-9a-fA-F]{64}$")),
-    responses((status = 200, body = Changed), (status = 403, description = "forbidden"),
-        (status = 409, description = "retired, endpoint_taken")))]
 pub async fn admit(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -115,13 +105,6 @@ pub async fn admit(
     apply_to_key(&app, by, body.reason, Operation::Admit { node, terms }).await
 }
 
-/// Refuses a key permanently, whether it is a member or not.
-///
-/// A member is disconnected, and leaves the queue at the next settlement. Its earned points can still be claimed.
-/// Only an admin can take this back, by admitting the key.
-#[utoipa::path(post, path = "/v1/keys/{key}/expel", operation_id = "expel_key", tag = "operator", request_body = ExpelBody,
-    params(("key" = String, Path, description = "Public key of the node, 64 hex digits", pattern = "^[0-9a-fA-F]{64}$")),
-    responses((status = 200, body = Changed), (status = 410, description = "key_replaced: `successor` is the new key")))]
 pub async fn expel(
     by: ChangeAuthor,
     State(app): State<App>,

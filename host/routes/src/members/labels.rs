@@ -14,7 +14,7 @@ use kernel::model::members::{LabelFilter, Member};
 use kernel::rules::members::labels::table::LabelRow;
 use kernel::{NodeId, Operation, Reply, State as Cluster};
 use rest::input::JsonBody;
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 use serde::Deserialize;
 
 use crate::App;
@@ -50,13 +50,6 @@ impl LabelFilters {
     }
 }
 
-/// Sets or removes labels of a member.
-///
-/// They override the labels of the member's list, and a sync leaves them alone. A label that a policy reads as a number is
-/// converted to digits, or refused. A replaced key names the member that had it.
-#[utoipa::path(put, path = "/v1/nodes/{node}/labels", tag = "operator", request_body = LabelsBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = Changed)))]
 pub async fn set_labels(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -80,12 +73,6 @@ pub async fn set_labels(
     Ok(response)
 }
 
-/// Sets labels of many members in one decision.
-///
-/// It suits a job that reports work or stakes, which policies read as numbers. Members without a row keep their labels,
-/// unless `remove_others` is set. The change log gets one line.
-#[utoipa::path(put, path = "/v1/labels", tag = "operator", params(DryRunQuery), request_body = LabelTableBody,
-    responses((status = 200, body = LabelsSet), (status = 412, description = "changed")))]
 pub async fn set_label_table(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -155,7 +142,7 @@ fn plan(
     if body.dry_run || table.rows.is_empty() {
         return Ok((answer, None));
     }
-    if body.preview_digest.as_ref().is_some_and(|digest| *digest != answer.preview_digest) {
+    if body.preview_digest.as_ref().is_some_and(|digest| digest.as_str() != answer.preview_digest) {
         let detail = "members or their labels have changed since the preview; no label was set";
         return Err(Problem::new(Code::Changed, detail).hint("repeat the command, and check its new preview"));
     }

@@ -270,11 +270,6 @@ pub fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Resul
 /// Maximum number of members that are read at once. This takes a few ms, during which commands wait.
 pub const MAX_ROWS_READ: usize = 20_000;
 
-/// Lists the nodes of all roles that the cluster knows.
-///
-/// `/node_info` is a short name for this route. Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=connected_first` to list
-/// them last.
-#[utoipa::path(get, path = "/v1/nodes", tag = "read", params(NodesQuery), responses((status = 200, body = Nodes)))]
 pub async fn nodes(
     State(app): State<App>,
     caller: Caller,

@@ -20,7 +20,7 @@ use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::rules::members::list::sync::{RowEffect, SyncPlan};
 use kernel::{NodeId, Operation, Reply, State as Cluster};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -36,8 +36,6 @@ const ATTEMPTS: usize = 3;
 /// With shorter rounds, a sync warns that other people's servers get more requests than their owners expect.
 const POLITE_INTERVAL_MS: u64 = 60_000;
 
-/// Returns the lists, each with the number of its members.
-#[utoipa::path(get, path = "/v1/lists", tag = "read", params(ReadQuery), responses((status = 200, body = Lists)))]
 pub async fn lists(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -45,13 +43,6 @@ pub async fn lists(
     app.read(app.await_freshness(query.level()).await?, views::lists_view).await
 }
 
-/// Makes the members of a list equal to these rows.
-///
-/// Every super checks a listed member in every round; it needs no follower. A member whose row is missing leaves the queue without
-/// a strike, and gets its history back if the row returns. A sync makes all of its changes or none.
-#[utoipa::path(put, path = "/v1/lists/{list}", tag = "operator", request_body = SyncListBody,
-    params(("list" = String, Path, description = "The name of the list: 1 to 32 of a-z, 0-9 and -"), DryRunQuery),
-    responses((status = 200, body = ListSynced), (status = 409, description = "list_shrinks"), (status = 412, description = "changed")))]
 pub async fn sync_list(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -116,7 +107,8 @@ impl SyncRequest {
         let plan = plan?;
         let answer =
             ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..views::list_synced(state, &plan) };
-        let differs_from_preview = body.preview_digest.as_ref().is_some_and(|seen| *seen != answer.preview_digest);
+        let differs_from_preview =
+            body.preview_digest.as_ref().is_some_and(|seen| seen.as_str() != answer.preview_digest);
         if differs_from_preview && !plan.changes.is_empty() {
             let detail = format!("the list {list} has changed since the preview; this sync was not applied");
             return Err(Problem::new(Code::Changed, detail).hint("repeat the sync, and check its new preview"));
@@ -221,13 +213,6 @@ fn warn_about_dropped_owners(state: &Cluster, plan: &SyncPlan) -> Option<String>
     Some(format!("{nodes} an owner, and will earn nothing more. The points that are earned stay."))
 }
 
-/// Gives a listed member its first owner. From then on it earns, and only the owner's key can pass it on.
-///
-/// The caller must have seen the key at `/.well-known/pingward-owner` on the member's server, as `pingward nodes verify` does.
-/// Supers fetch nothing. If approvers must sign payouts, they must sign this too.
-#[utoipa::path(put, path = "/v1/nodes/{node}/owner", tag = "operator", request_body = FirstOwnerBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = Changed)))]
 pub async fn verify_owner(
     by: ChangeAuthor,
     State(app): State<App>,

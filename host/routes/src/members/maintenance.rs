@@ -3,11 +3,12 @@
 use api::change::Changed;
 use api::members::{AddMaintenanceBody, LiftMaintenanceBody, MaintenanceAdded};
 use api::problem::{Code, Problem};
+use api::typed::Typed;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::model::members::{WindowChoice, WindowEnd, WindowRequest};
 use kernel::{NodeId, Operation, Rejection, Reply, State as Cluster};
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -23,7 +24,7 @@ async fn find_members(
     app: &App,
     by: &ChangeAuthor,
     node: Option<&str>,
-    nodes: Option<&[String]>,
+    nodes: Option<&[Typed<NodeId>]>,
 ) -> Result<Vec<NodeId>, Problem> {
     let nodes = named_nodes(app, node, nodes).await?;
     let nodes = nodes.ok_or_else(|| Problem::new(Code::BadJson, "name either `node` or `nodes`"))?;
@@ -31,14 +32,6 @@ async fn find_members(
     Ok(nodes)
 }
 
-/// Declares a maintenance window for one member or several, as an operator.
-///
-/// The window has the effects of an owner's window. It uses no quota, may overlap other windows, and only an operator
-/// can end it. A member that has a window with the same start, end and reason does not change.
-#[utoipa::path(post, path = "/v1/maintenance/add", operation_id = "add_maintenance", tag = "operator",
-    params(DryRunQuery), request_body = AddMaintenanceBody,
-    responses((status = 200, body = MaintenanceAdded), (status = 400, description = "bad_window"),
-        (status = 409, description = "maintenance_quota")))]
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -75,14 +68,6 @@ fn preview_add(
     Ok(MaintenanceAdded { changed: changed.len() as u64, start_ms: window.start_ms, end_ms: window.end_ms })
 }
 
-/// Ends operators' maintenance windows early, or cancels planned ones.
-///
-/// The windows of owners stay. At least one of the members must have a window to end. The request is refused if
-/// it matches windows of one member that differ in their reasons and times.
-#[utoipa::path(post, path = "/v1/maintenance/lift", operation_id = "lift_maintenance", tag = "operator",
-    params(DryRunQuery), request_body = LiftMaintenanceBody,
-    responses((status = 200, body = Changed), (status = 400, description = "bad_window"),
-        (status = 409, description = "no_window")))]
 pub async fn lift(
     by: ChangeAuthor,
     State(app): State<App>,

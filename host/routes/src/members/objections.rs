@@ -1,6 +1,5 @@
 //! Objections to bans and suspensions: owners make them, operators answer them, and anybody can read them.
 
-use api::envelope::Envelope;
 use api::members::{ObjectionAnswerBody, ObjectionView, Objections};
 use api::payload::{ObjectionPayload, Payload as _};
 use api::problem::Problem;
@@ -21,12 +20,6 @@ use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::sorted::{SortedPage, SortedPosition};
 
-/// Objects to the last ban or suspension of a node.
-///
-/// The ban continues meanwhile. The operator's answer appears in `objection` of `GET /v1/nodes/{node}`.
-#[utoipa::path(post, path = "/v1/objections", operation_id = "submit_objection", tag = "signed",
-    request_body(content = Envelope, description = "The payload is an ObjectionPayload, type application/vnd.pingward.objection+json"),
-    responses((status = 200, body = ObjectionView), (status = 409, description = "cannot_object, retired, stale_sequence")))]
 pub async fn object(State(app): State<App>, request: Request) -> Result<ChangeResponse<ObjectionView>, Problem> {
     let node = submit(&app, request, ObjectionPayload::KIND).await?;
     respond_with_objection(&app, node, None).await
@@ -45,13 +38,6 @@ async fn respond_with_objection(
     .await
 }
 
-/// Answers an open objection of a member.
-///
-/// Accepting ends only the contested decision. A later suspension or ban stays in force.
-#[utoipa::path(post, path = "/v1/objections/{node}/answer", operation_id = "answer_objection", tag = "operator",
-    request_body = ObjectionAnswerBody,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = ObjectionView), (status = 409, description = "no_objection")))]
 pub async fn answer(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -78,9 +64,6 @@ list_query! {
     }
 }
 
-/// Lists the latest objection of each member, and those that were still open when it was made.
-#[utoipa::path(get, path = "/v1/objections", operation_id = "objections", tag = "read", params(ObjectionsQuery),
-    responses((status = 200, body = Objections)))]
 pub async fn list(
     State(app): State<App>,
     QueryParams(query): QueryParams<ObjectionsQuery>,

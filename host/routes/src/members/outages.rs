@@ -2,7 +2,7 @@
 
 pub mod recent;
 
-use api::members::{OutageList, RecentOutages};
+use api::members::OutageList;
 use api::period::Period;
 use api::problem::Problem;
 use axum::extract::State;
@@ -38,12 +38,6 @@ list_query! {
     }
 }
 
-/// Lists the outages of the last 90 days: when each node did not serve, and why.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 100,000
-/// outages at most, so a page can be short or empty although the list continues. An outage moves towards the start
-/// when it ends, so only paging with `before` is sure to meet it.
-#[utoipa::path(get, path = "/v1/outages", tag = "read", params(OutagesQuery), responses((status = 200, body = OutageList)))]
 pub async fn outages(
     State(app): State<App>,
     caller: Caller,
@@ -142,8 +136,6 @@ fn current_key(key: &NodeId, state: &Cluster) -> Result<NodeId, Problem> {
     if state.members.contains_key(&node) { Ok(node) } else { Err(no_member(&node, state)) }
 }
 
-/// Returns what happened in the last 24 hours, with outages that began together as one group.
-#[utoipa::path(get, path = "/v1/page/outages", tag = "read", params(ReadQuery), responses((status = 200, body = RecentOutages)))]
 pub async fn page_outages(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -24,8 +24,6 @@ const MAX_NODES: usize = 20;
 const MAX_GROUPS: usize = 300;
 const MAX_TROUBLED_GROUPS: usize = 5;
 
-/// Returns the members that do not serve or get no traffic, with the causes, and counts the members by the page's label.
-#[utoipa::path(get, path = "/v1/page/nodes", tag = "read", params(ReadQuery), responses((status = 200, body = PageNodes)))]
 pub async fn page_nodes(
     State(app): State<App>,
     caller: Caller,

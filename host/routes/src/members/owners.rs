@@ -4,7 +4,6 @@
 pub mod maintenance;
 
 use api::action::ActionKind;
-use api::envelope::Envelope;
 use api::hint;
 use api::members::{Ownership, RetirementView};
 use api::payload::{
@@ -76,50 +75,19 @@ pub async fn respond<T: Send + 'static>(
     Ok(ChangeResponse(StatusCode::OK, view.await??))
 }
 
-/// Retires a node.
-///
-/// The node leaves the queue without a strike, and the supers refuse its key. Its earned points wait for a payout or a
-/// claim. The owner cannot undo this.
-/// If the node has an owner key, only that key may sign.
-#[utoipa::path(post, path = "/v1/retirements", tag = "signed",
-    request_body(content = Envelope, description = "The payload is a RetirementPayload, type application/vnd.pingward.retirement+json"),
-    responses((status = 200, body = RetirementView), (status = 403, description = "wrong_signer"),
-        (status = 409, description = "retired, stale_sequence")))]
 pub async fn retire(State(app): State<App>, request: Request) -> Result<ChangeResponse<RetirementView>, Problem> {
     let node = submit(&app, request, RetirementPayload::KIND).await?;
     respond(&app, node, |_, member, _| member.retirement().map(RetirementView::of)).await
 }
 
-/// Gives a node an owner key, or another one.
-///
-/// From then on, only that key claims the node's points, retires it, or changes its keys. The node's own key can still
-/// declare maintenance and object.
-#[utoipa::path(post, path = "/v1/owners", tag = "signed",
-    request_body(content = Envelope, description = "The payload is an OwnerPayload, type application/vnd.pingward.owner+json, with two signatures"),
-    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer"),
-        (status = 409, description = "key_in_use, retired, stale_sequence")))]
 pub async fn set_owner(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
     change_ownership(&app, request, OwnerPayload::KIND).await
 }
 
-/// Replaces a node's key at the next settlement.
-///
-/// The member keeps its age, class, standing, ban, policy memory and points. The old key is refused permanently.
-#[utoipa::path(post, path = "/v1/key-replacements", tag = "signed",
-    request_body(content = Envelope, description = "The payload is a KeyReplacementPayload, type application/vnd.pingward.key-replacement+json, with two signatures"),
-    responses((status = 200, body = Ownership), (status = 403, description = "wrong_signer, expelled"),
-        (status = 409, description = "no_owner, key_in_use, key_replacing, too_many_replacements, retired, stale_sequence")))]
 pub async fn replace_key(State(app): State<App>, request: Request) -> Result<ChangeResponse<Ownership>, Problem> {
     change_ownership(&app, request, KeyReplacementPayload::KIND).await
 }
 
-/// Sets or clears the address to which a node's points are paid out.
-///
-/// `payouts.hide_addresses` decides who sees the address. If the node has an owner key, only that key may sign, and a change of the owner clears it.
-#[utoipa::path(post, path = "/v1/payout-addresses", tag = "signed",
-    request_body(content = Envelope, description = "The payload is a PayoutAddressPayload, type application/vnd.pingward.payout-address+json"),
-    responses((status = 200, body = Ownership), (status = 400, description = "malformed: for example a wrong checksum"),
-        (status = 403, description = "wrong_signer, expelled"), (status = 409, description = "stale_sequence")))]
 pub async fn set_payout_address(
     State(app): State<App>,
     request: Request,

@@ -42,10 +42,6 @@ impl Cursor for QueueCursor {
     }
 }
 
-/// Lists the follower queue, in the ping order of the last settled round.
-///
-/// `/get_follower_queue` is a short name for this route.
-#[utoipa::path(get, path = "/v1/followers/queue", tag = "read", params(ListQuery), responses((status = 200, body = Queue)))]
 pub async fn queue(
     State(app): State<App>,
     caller: Caller,

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use kernel::base::format::pluralize;
 use kernel::{NodeId, Operation, State as Cluster};
 use rest::input::{JsonBody, QueryParams};
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -29,13 +29,6 @@ pub struct RemovalQuery {
     pub to_wallets: bool,
 }
 
-/// Removes a member that is out of the queue, and not suspended or banned.
-///
-/// A member with earned points needs `to_wallets`. Its wallet and its movements of points stay. If the node
-/// connects again, it joins as a new member, unless it was retired.
-#[utoipa::path(delete, path = "/v1/nodes/{node}", operation_id = "remove_node", tag = "operator", request_body = Reason,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), RemovalQuery),
-    responses((status = 200, body = Changed), (status = 409, description = "not_removable")))]
 pub async fn remove(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -51,11 +44,6 @@ pub async fn remove(
     apply_change(&app, by, body.reason, Operation::RemoveMember(node)).await
 }
 
-/// Removes all members that have been absent for some days.
-///
-/// Members that are suspended or banned stay. If any of the others has earned points, the request needs `to_wallets`.
-#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", params(DryRunQuery, RemovalQuery), request_body = RemoveAbsentBody,
-    responses((status = 200, body = Removed), (status = 409, description = "not_removable")))]
 pub async fn remove_absent(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -25,8 +25,6 @@ struct ShownMember {
     standing: Standing,
 }
 
-/// Returns the latest 50 rounds of each member that `/v1/page/nodes` names.
-#[utoipa::path(get, path = "/v1/page/rounds", tag = "read", params(ReadQuery), responses((status = 200, body = PageRounds)))]
 pub async fn page_rounds(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

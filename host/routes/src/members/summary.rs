@@ -17,10 +17,6 @@ use crate::checks::pool::{PoolCache, own_trouble};
 use crate::response::ReadResponse;
 use crate::status::stoppages::stoppages;
 
-/// Counts the members by state and by standing, and names those whose moves wait for an operator.
-///
-/// `health` is the state of the network in one sentence.
-#[utoipa::path(get, path = "/v1/followers/summary", tag = "read", params(ReadQuery), responses((status = 200, body = MemberSummary)))]
 pub async fn member_summary(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -76,8 +76,6 @@ impl Members {
     }
 }
 
-/// Returns each member's uptime in the last 90 days.
-#[utoipa::path(get, path = "/v1/page/uptimes", tag = "read", params(UptimesQuery), responses((status = 200, body = PageUptimes)))]
 pub async fn page_uptimes(
     State(app): State<App>,
     QueryParams(query): QueryParams<UptimesQuery>,

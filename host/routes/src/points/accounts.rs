@@ -45,10 +45,6 @@ impl PathValue for AccountOwner {
     }
 }
 
-/// Returns a key's balances and the next sequences for its claims and transfers.
-#[utoipa::path(get, path = "/v1/accounts/{key}", tag = "read",
-    params(("key" = String, Path, description = "Public key, 64 hex digits, or `treasury`"), ReadQuery),
-    responses((status = 200, body = AccountView)))]
 pub async fn account(
     State(app): State<App>,
     PathParam(owner): PathParam<AccountOwner>,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use api::action::ActionKind;
-use api::envelope::Envelope;
 use api::hint;
 use api::payload::{ClaimPayload, Payload as _};
 use api::points::Paid;
@@ -17,18 +16,6 @@ use crate::access::signed::{Sequenced, unexpected_command};
 use crate::operate::unexpected_reply;
 use crate::response::ChangeResponse;
 
-/// Moves earned points to a wallet.
-///
-/// If the node has an owner key, only that key may sign, and the payload names the `node`.
-///
-/// Repeating a claim is safe: it is paid only once, and the response is the first one with `repeated`, even after later
-/// claims. This also applies if the claim is signed again, with the same sequence or the same `Idempotency-Key`. Another
-/// key under the same sequence gets `stale_sequence`.
-#[utoipa::path(post, path = "/v1/claims", tag = "signed", request_body(content = Envelope,
-        description = "The payload is a ClaimPayload, type application/vnd.pingward.claim+json"),
-    responses((status = 200, body = Paid), (status = 403, description = "wrong_signer"),
-        (status = 409, description = "overclaim, stale_sequence, nothing_to_pay"),
-        (status = 429, description = "slow_down: too many claims of this key in one round")))]
 pub async fn claim(State(app): State<App>, request: Request) -> Result<ChangeResponse<Paid>, Problem> {
     let ClaimOutcome { result, repeated } = process_claim(&app, request)
         .await

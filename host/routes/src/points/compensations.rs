@@ -9,7 +9,7 @@ use kernel::base::limits::REASON_BYTES;
 use kernel::rules::points::compensate::CompensationPreview;
 use kernel::{Compensation, Digest, Operation, Points, Rejection, RoundId, State as Cluster};
 use rest::input::COMPENSATION_BYTES;
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -44,9 +44,6 @@ fn describe_rejection(rejection: Rejection) -> String {
     Problem::from(rejection).detail
 }
 
-/// Pays members from the treasury, either all lines or none.
-#[utoipa::path(post, path = "/v1/compensations", tag = "operator", params(DryRunQuery), request_body = CompensateBody,
-    responses((status = 200, body = CompensateAnswer, description = "Paid; with `dry_run`, what would be paid")))]
 pub async fn compensate(
     by: ChangeAuthor,
     State(app): State<App>,

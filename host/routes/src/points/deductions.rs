@@ -33,14 +33,6 @@ pub struct DeductionsQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns the points that a reward policy has taken from each member, and that no compensation has given back.
-///
-/// An answer covers at most 4,096 rounds; repeat the request with its `next_round`. To give the points back, send the
-/// node, the points and the round of each line to `POST /v1/compensations`.
-#[utoipa::path(get, path = "/v1/deductions", tag = "operator", params(DeductionsQuery),
-    responses((status = 200, body = Deductions),
-        (status = 404, description = "unknown_round: the policy may have taken points in rounds that are no longer stored"),
-        (status = 409, description = "line_paid: the cluster no longer knows whether some points were given back")))]
 pub async fn deductions(
     State(app): State<App>,
     QueryParams(query): QueryParams<DeductionsQuery>,

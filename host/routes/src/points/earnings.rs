@@ -79,16 +79,6 @@ pub struct EarningsQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns what nodes earned in each day or month, with sums per node, per period and in total, and their payouts.
-///
-/// Claims, payouts and transfers are not income. The sums of a period with the status `exact` never change: if a later
-/// answer has others, its status is `approximate` or `incomplete`, and `notes` says why.
-///
-/// An answer has at most 1100 periods, and at most 200,000 nodes times periods. A CSV file can have 2,000,000. It is
-/// streamed, and a response that cannot reach its end is aborted.
-#[utoipa::path(get, path = "/v1/earnings", tag = "read", params(EarningsQuery),
-    responses((status = 200, content((Earnings = "application/json"), (String = "text/csv"))),
-        (status = 404, description = "unknown_node")))]
 pub async fn earnings(
     State(app): State<App>,
     caller: Caller,

@@ -37,17 +37,6 @@ list_query! {
     }
 }
 
-/// Lists movements of a key's points, each with its round and policy.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first. Entries are stored for
-/// `history.statements_days`; the rewards of rounds that history has deleted are one entry per day. A period
-/// that would divide such an entry is refused.
-///
-/// For `treasury`, the payments of each round are omitted; their sum is `issued` of the round.
-#[utoipa::path(get, path = "/v1/accounts/{key}/entries", tag = "read",
-    params(("key" = String, Path, description = "Public key, 64 hex digits, or `treasury`"), EntriesQuery),
-    responses((status = 200, description = "With `format=csv`: all movements as a file",
-        content((Entries = "application/json"), (String = "text/csv")))))]
 pub async fn entries(
     State(app): State<App>,
     PathParam(owner): PathParam<AccountOwner>,

@@ -23,9 +23,6 @@ use crate::App;
 use crate::path::PathParam;
 use crate::response::{Freshness, ReadResponse};
 
-/// Lists the closed payouts. Without a position, this is the newest page.
-#[utoipa::path(get, path = "/v1/payouts", operation_id = "payouts", tag = "read", params(ListQuery),
-    responses((status = 200, body = Payouts)))]
 pub async fn list(
     State(app): State<App>,
     QueryParams(query): QueryParams<ListQuery>,
@@ -51,10 +48,6 @@ fn page_of_payouts(state: &Cluster, seek: Seek<u32>, limit: usize) -> Payouts {
     }
 }
 
-/// Returns a closed payout.
-#[utoipa::path(get, path = "/v1/payouts/{name}", operation_id = "payout", tag = "read",
-    params(("name" = String, Path, description = "Name of the payout"), ReadQuery),
-    responses((status = 200, body = PayoutView), (status = 404, description = "unknown_payout")))]
 pub async fn one(
     State(app): State<App>,
     PathParam(name): PathParam<String>,

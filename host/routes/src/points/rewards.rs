@@ -47,10 +47,6 @@ impl RewardsQuery {
     }
 }
 
-/// Lists the points that members earned, claimed, were paid and lost.
-///
-/// `/get_rewards` is a short name for this route.
-#[utoipa::path(get, path = "/v1/rewards", tag = "read", params(RewardsQuery), responses((status = 200, body = Rewards)))]
 pub async fn rewards(
     State(app): State<App>,
     caller: Caller,

@@ -15,8 +15,6 @@ use crate::App;
 use crate::path::PathParam;
 use crate::response::ReadResponse;
 
-/// Returns the latest statement, and how far each validator has checked the rounds.
-#[utoipa::path(get, path = "/v1/statements", tag = "read", params(ReadQuery), responses((status = 200, body = StatementsView)))]
 pub async fn statements(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -68,12 +66,6 @@ pub struct StatementQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns the balances and the standing of a key, with the proof that a quorum of the validators signed them.
-///
-/// `pingward verify` checks the response offline.
-#[utoipa::path(get, path = "/v1/statements/{node}", tag = "read",
-    params(("node" = String, Path, description = "Public key of a member or wallet, 64 hex digits"), StatementQuery),
-    responses((status = 200, body = HoldingView)))]
 pub async fn node_statement(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,

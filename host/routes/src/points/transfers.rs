@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api::envelope::Envelope;
 use api::payload::{Payload as _, TransferPayload};
 use api::points::TransferDone;
 use api::problem::Problem;
@@ -15,14 +14,6 @@ use crate::access::signed::{Sequenced, unexpected_command};
 use crate::operate::unexpected_reply;
 use crate::response::ChangeResponse;
 
-/// Moves points between wallets.
-///
-/// Repeating a transfer is safe: the points move only once, and the response is the first one with `repeated`, even
-/// after later transfers. This also applies if the transfer is signed again, with the same sequence or the same
-/// `Idempotency-Key`. Another key under the same sequence gets `stale_sequence`.
-#[utoipa::path(post, path = "/v1/transfers", tag = "signed", request_body(content = Envelope,
-        description = "The payload is a TransferPayload, type application/vnd.pingward.transfer+json"),
-    responses((status = 200, body = TransferDone), (status = 409, description = "insufficient, stale_sequence")))]
 pub async fn transfer(State(app): State<App>, request: Request) -> Result<ChangeResponse<TransferDone>, Problem> {
     let part = &app.part;
     let signed = Sequenced::read(&app, request, TransferPayload::KIND).await?;

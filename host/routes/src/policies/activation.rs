@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use kernel::model::policies::Slot;
 use kernel::{Digest, Operation, Reply, RoundId};
 use rest::input::JsonBody;
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 use views::replicas;
 
 use crate::App;
@@ -23,13 +23,6 @@ use crate::policies::warnings::assess_stored;
 use crate::response::{ChangeResponse, Freshness};
 use crate::short_ids::{Origin, find_policy};
 
-/// Activates a staged policy from a round on.
-///
-/// The earliest round is two after the last settled one, or later if `guardrails.notice_rounds` is higher. A majority
-/// of the supers must have acknowledged the policy.
-#[utoipa::path(post, path = "/v1/policies/{slot}/activate", tag = "operator", request_body = ActivateBody,
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`")),
-    responses((status = 202, body = EffectiveFrom), (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
 pub async fn activate(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -49,15 +42,6 @@ pub async fn activate(
     }
 }
 
-/// Activates staged policies in several slots from the same round on: all, or none.
-///
-/// Each policy must meet the conditions of a single activation. The default round is the latest of their earliest
-/// rounds. Open batches of records keep their signing policy.
-#[utoipa::path(post, path = "/v1/policies/activate", tag = "operator", request_body = ActivateAllBody,
-    params(DryRunQuery),
-    responses((status = 202, body = ActivatedPolicies),
-        (status = 200, description = "`dry_run`: nothing was scheduled", body = ActivatedPolicies),
-        (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
 pub async fn activate_all(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -153,13 +137,6 @@ async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
     Some(Problem::new(Code::PolicyNotReady, detail).with("missing", to_json(&missing)))
 }
 
-/// Accepts the paused moves of the ban policy, or what the reward policy has taken or not paid.
-///
-/// The moves take effect with the next settlement. Earlier moves then do not count towards the limit over time. In the
-/// reward slot, this ends the alert `large_deductions`, and `pay_stopped` until the next pay.
-#[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`ban` or `reward`")),
-    responses((status = 200, body = SlotAccepted)))]
 pub async fn accept_policy(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -168,15 +145,9 @@ pub async fn accept_policy(
 ) -> Result<ChangeResponse<SlotAccepted>, Problem> {
     let reply = propose_operation(&app, by, body.reason, Operation::AcceptMoves(slot)).await?;
     let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
-    Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.name() }))
+    Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.into() }))
 }
 
-/// Undoes one step: cancels a scheduled activation, or else reverts to the previous policy.
-///
-/// After a return to the previous policy, a further rollback gets the same answer. Only an activation brings back a policy that was rolled back.
-#[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`")),
-    responses((status = 202, body = EffectiveFrom), (status = 409, description = "nothing_to_roll_back, not_approved")))]
 pub async fn rollback(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -32,10 +32,6 @@ const MAX_MOVES: usize = 20_000;
 /// Most rounds whose rewards stay counted. The console's four periods need half of them.
 const CACHED_ROUNDS: usize = 1_000;
 
-/// Returns what a slot decided in the latest rounds, by reason, with the swaps of its policy.
-#[utoipa::path(get, path = "/v1/policies/{slot}/decisions", tag = "read",
-    params(("slot" = String, Path, description = "`reward`, `ban` or `check`"), SeriesQuery),
-    responses((status = 200, body = Decisions)))]
 pub async fn decisions(
     State(app): State<App>,
     PathParam(slot): PathParam<Slot>,

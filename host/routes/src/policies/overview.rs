@@ -25,8 +25,6 @@ const TOP_EARNERS: usize = 3;
 /// The search for the latest change to each standing goes back this number of changes, and to the start of that round.
 const LATEST_MOVES: usize = 200;
 
-/// Returns the active policies with their latest decisions, and the points that were paid.
-#[utoipa::path(get, path = "/v1/page/decisions", tag = "read", params(ReadQuery), responses((status = 200, body = PageDecisions)))]
 pub async fn page_decisions(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

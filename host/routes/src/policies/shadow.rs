@@ -16,13 +16,6 @@ use crate::path::{PathParam, require_round_slot};
 use crate::response::{ChangeResponse, Freshness, ReadResponse};
 use crate::short_ids::{Origin, find_policy};
 
-/// Simulates a staged policy beside the active one, from the next round on.
-///
-/// The simulation has its own ledger and standings, and no effect on the cluster. `digest: null` ends it.
-#[utoipa::path(post, path = "/v1/policies/{slot}/shadow", operation_id = "begin", tag = "operator",
-    request_body = ShadowBody,
-    params(("slot" = String, Path, description = "`reward` or `ban`")),
-    responses((status = 202, body = EffectiveFrom)))]
 pub async fn set_shadow(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -38,11 +31,6 @@ pub async fn set_shadow(
     Ok(ChangeResponse(StatusCode::ACCEPTED, done))
 }
 
-/// Returns how the decisions of the simulated policy differ from the real ones, per round and member.
-///
-/// Each super computes this from the log.
-#[utoipa::path(get, path = "/v1/policies/{slot}/shadow", tag = "read",
-    params(("slot" = String, Path, description = "`reward` or `ban`")), responses((status = 200, body = ShadowOf)))]
 pub async fn report(
     State(app): State<App>,
     PathParam(slot): PathParam<Slot>,

@@ -13,8 +13,7 @@ use api::hint;
 use api::json::non_empty;
 use api::kinds::ConcernKind;
 use api::policies::{
-    DryRunView, PolicyAbout, PolicyConcern, PolicyParts, RemovedView, ShadowFault, ShadowView, StageBody, StagedView,
-    TrialView,
+    DryRunView, PolicyAbout, PolicyConcern, PolicyParts, RemovedView, ShadowFault, ShadowView, StagedView, TrialView,
 };
 use api::problem::{Code, Problem};
 use axum::body::Body;
@@ -33,7 +32,6 @@ use kernel::{Command, Digest, NodeId, OperateOnce, Operation, State as Cluster};
 use policy::{Admitted, Findings};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, body};
-use rest::serve::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
@@ -69,15 +67,6 @@ pub struct StageQuery {
     pub try_on: Option<String>,
 }
 
-/// Stages a component with a config as a candidate for the slot.
-///
-/// Every super then compiles and tests it; `GET /v1/policies` shows the progress. Approvers sign the `digest` of the
-/// response, which a dry run and a refusal have too.
-#[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), StageQuery),
-    request_body(content = StageBody, content_type = "multipart/form-data"),
-    responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`, `preview` or `try_on`: nothing was staged", body = DryRunView),
-        (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")))]
 pub async fn stage(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -25,13 +25,6 @@ pub struct WarningsQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Tries a stored policy again, with the cluster as it is now.
-///
-/// The verdict has a concern if the policy would fail, pay nobody, exclude most nodes, or replace a scheduled change,
-/// for example. While checks are enforced, a check is tried on up to 16 members. Nothing changes.
-#[utoipa::path(get, path = "/v1/policies/{slot}/warnings", tag = "operator",
-    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), WarningsQuery),
-    responses((status = 200, body = PolicyWarnings)))]
 pub async fn warnings(
     State(app): State<App>,
     PathParam(slot): PathParam<Slot>,

@@ -31,14 +31,6 @@ pub struct ImportSetsQuery {
     pub replace_keys: bool,
 }
 
-/// Adds the sets of validators from keys that were saved before a restore.
-///
-/// The body is a saved answer of `GET /v1/directory`. The admin vouches for it, so its signer may be unknown: a wrong
-/// file can make forged records valid. Its withdrawals, reopenings and ends apply if they are later decisions than the
-/// known ones. Known sets keep their keys and tenures otherwise. The answer lists all changes, and each known set for
-/// which the file has other keys.
-#[utoipa::path(post, path = "/v1/records/earlier-sets", tag = "records", request_body = Envelope, params(ImportSetsQuery),
-    responses((status = 200, body = ImportedSets), (status = 409, description = "not_imported, full")))]
 pub async fn import_sets(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -65,12 +57,6 @@ pub async fn import_sets(
     Ok(ChangeResponse(status, imported.await?))
 }
 
-/// Lifts the tenure of a set of an earlier incarnation, and can move the end of that incarnation.
-///
-/// The set then counts for any number and round, with times up to that end. Use it if an old disk has ended the set too
-/// early. `changed` is 0 if the set had no tenure to lift, and the end stays.
-#[utoipa::path(post, path = "/v1/validators/sets/reopen", tag = "records", request_body = ReopenSetBody,
-    responses((status = 200, body = Changed), (status = 409, description = "full")))]
 pub async fn reopen_set(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -80,12 +66,6 @@ pub async fn reopen_set(
     apply_change(&app, by, body.reason, Operation::ReopenSet { set, until_ms: body.until_ms }).await
 }
 
-/// Withdraws earlier sets of validators, so that none of their proofs is valid.
-///
-/// The directory then lists these sets without keys. Nodes keep their batches, but no longer send them. The present set
-/// cannot be withdrawn. `changed` is the number of sets that were not withdrawn before.
-#[utoipa::path(post, path = "/v1/validators/sets/withdraw", tag = "records", request_body = SetsBody,
-    responses((status = 200, body = Changed)))]
 pub async fn withdraw_sets(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -95,11 +75,6 @@ pub async fn withdraw_sets(
     apply_change(&app, by, body.reason, Operation::WithdrawSets(sets)).await
 }
 
-/// Undoes the withdrawal of sets of validators.
-///
-/// Their proofs are valid again, within their tenures. `changed` is the number of sets that were withdrawn.
-#[utoipa::path(post, path = "/v1/validators/sets/reinstate", tag = "records", request_body = SetsBody,
-    responses((status = 200, body = Changed)))]
 pub async fn reinstate_sets(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -21,8 +21,6 @@ const BATCHES: usize = 256;
 /// Period over which the rate of records is measured, ms.
 const RATE_MS: u64 = 60_000;
 
-/// Returns how many records wait, how fast they are sealed, and why the latest ones were refused.
-#[utoipa::path(get, path = "/v1/records/summary", tag = "records", params(ReadQuery), responses((status = 200, body = RecordSummary)))]
 pub async fn record_summary(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,

@@ -28,8 +28,6 @@ use crate::operate::{apply_change, require_text, unexpected_reply};
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
-/// Returns the set of validators, and the state of the records.
-#[utoipa::path(get, path = "/v1/validators", tag = "records", params(ReadQuery), responses((status = 200, body = ValidatorsView)))]
 pub async fn validators(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -111,11 +109,6 @@ fn copies_view(copies: &Copies) -> CopiesView {
     }
 }
 
-/// Adds a validator to the set, or changes the name or address of an existing one.
-///
-/// The new set signs all batches that are not sealed yet.
-#[utoipa::path(post, path = "/v1/validators", operation_id = "add_validator", tag = "records", request_body = AddValidator,
-    responses((status = 200, body = Changed), (status = 409, description = "wrong_role, full")))]
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -145,13 +138,6 @@ pub struct RemoveQuery {
     pub force: bool,
 }
 
-/// Removes a validator from the set.
-///
-/// The new set signs all batches that are not sealed yet. Unless it is forced, the removal is refused if the validator
-/// has, or may have, sealed records that no other connected validator stores.
-#[utoipa::path(delete, path = "/v1/validators/{node}", operation_id = "remove_validator", tag = "records", request_body = Reason,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), RemoveQuery),
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_validator"), (status = 409, description = "last_copy")))]
 pub async fn remove(
     mut by: ChangeAuthor,
     State(app): State<App>,
@@ -195,11 +181,6 @@ fn refuse_last_copy(state: &kernel::State, copies: &Copies, node: &NodeId) -> Re
     Err(Problem::new(Code::LastCopy, detail).with("records", count))
 }
 
-/// Accepts the loss of the sealed records that no validator stores.
-///
-/// They then raise no alert, and nodes stop looking for them. They can still be imported. `changed` is their number.
-#[utoipa::path(post, path = "/v1/records/accept-loss", tag = "records", request_body = Reason,
-    responses((status = 200, body = Changed)))]
 pub async fn accept_loss(
     mut by: ChangeAuthor,
     State(app): State<App>,
@@ -214,9 +195,6 @@ pub async fn accept_loss(
     apply_change(&app, by, body.reason, Operation::AcceptLoss(lost)).await
 }
 
-/// Starts another attempt at one unsealed batch or at all of them, under the active signing policy.
-#[utoipa::path(post, path = "/v1/records/retry", tag = "records", request_body = RetryBody,
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_batch")))]
 pub async fn retry(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -230,14 +208,6 @@ pub async fn retry(
     apply_change(&app, by, body.reason, operation).await
 }
 
-/// Reports equivocation: a validator signed two roots for the same batch and attempt.
-///
-/// Any client can report it. The validator is removed from the set.
-#[utoipa::path(post, path = "/v1/evidence", tag = "records", request_body = EvidenceBody,
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated report gets `unknown_validator`, because the validator is removed")),
-    responses((status = 200, body = Changed),
-        (status = 409, description = "unsigned: the evidence does not prove equivocation"),
-        (status = 404, description = "unknown_validator")))]
 pub async fn evidence(
     State(app): State<App>,
     Body(body): Body<EvidenceBody>,

@@ -30,12 +30,6 @@ use crate::response::ChangeResponse;
 /// Shortest time between two recorded backups, ms, so that an auditor cannot fill the log.
 const REPORT_INTERVAL_MS: u64 = 60_000;
 
-/// Downloads a backup of the cluster, including history.
-///
-/// `pingward cluster restore` creates a cluster from it. The last 32 bytes are the SHA-256 of the bytes before them.
-#[utoipa::path(get, path = "/v1/cluster/backup", tag = "cluster", params(ReadQuery),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 503, description = "busy: other backups are being read")))]
 pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<ReadQuery>) -> Result<Response, Problem> {
     let part = &*app.part;
     let share = Requester::current().take(&app.capacity.backups, 1);
@@ -64,13 +58,6 @@ pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<Read
     Ok(response)
 }
 
-/// Reports that a backup was just downloaded, verified and stored.
-///
-/// Only this request renews the age of the last backup in the status and the metrics. `changed` is 0 if that age is below
-/// a minute.
-#[utoipa::path(post, path = "/v1/cluster/backup/report", operation_id = "report_backup", tag = "cluster",
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated report does no harm")),
-    request_body = StoredBackup, responses((status = 200, body = Changed)))]
 pub async fn report(
     State(app): State<App>,
     JsonBody(body): JsonBody<StoredBackup>,

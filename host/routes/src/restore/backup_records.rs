@@ -27,14 +27,6 @@ pub struct BackupRecordsQuery {
     pub records: String,
 }
 
-/// Fetches sealed records from a validator, for a backup.
-///
-/// The answer has about 4 MiB of whole batches in CBOR, as `POST /v1/records/import` takes them. Repeat the request for
-/// the remaining records until the list is empty. The super does not check the certificates.
-#[utoipa::path(get, path = "/v1/cluster/backup/records", tag = "cluster", params(BackupRecordsQuery),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_validator"),
-        (status = 503, description = "busy: other backups are being read; not_ready: the validator does not answer")))]
 pub async fn backup_records(
     State(app): State<App>,
     QueryParams(query): QueryParams<BackupRecordsQuery>,

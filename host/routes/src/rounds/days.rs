@@ -81,8 +81,6 @@ pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -
     member.profile.joined.plus(2)..=last
 }
 
-/// Returns the network's uptime on each of the last 90 days.
-#[utoipa::path(get, path = "/v1/days", tag = "read", params(ReadQuery), responses((status = 200, body = DailyPresence)))]
 pub async fn network_days(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -91,10 +89,6 @@ pub async fn network_days(
     app.history(freshness, Store::presence_days, view_builder(&app)).await
 }
 
-/// Returns a member's uptime on each of the last 90 days.
-#[utoipa::path(get, path = "/v1/nodes/{node}/days", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
-    responses((status = 200, body = DailyPresence)))]
 pub async fn node_days(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,

@@ -39,12 +39,6 @@ pub struct ExcerptPageQuery {
     after: u64,
 }
 
-/// Downloads a past state, from which the selected rounds can be replayed.
-///
-/// `pingward policy backtest` reads it. The bytes have this super's storage format.
-#[utoipa::path(get, path = "/v1/history/start", tag = "operator", params(ExcerptQuery),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_round: none of the selected rounds can be replayed")))]
 pub async fn history_start(
     State(app): State<App>,
     QueryParams(query): QueryParams<ExcerptQuery>,
@@ -55,12 +49,6 @@ pub async fn history_start(
     start.ok_or_else(|| Problem::new(Code::UnknownRound, "the stored history has no round to replay in this period"))
 }
 
-/// Downloads about 1 MiB of the log entries in history.
-///
-/// `pingward policy backtest` reads them. The bytes have this super's storage format.
-#[utoipa::path(get, path = "/v1/history/entries", tag = "operator", params(ExcerptPageQuery),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_round: the entries are no longer stored")))]
 pub async fn history_entries(
     State(app): State<App>,
     QueryParams(query): QueryParams<ExcerptPageQuery>,
@@ -72,11 +60,6 @@ pub async fn history_entries(
     })
 }
 
-/// Downloads the component of a policy that is in use or that the stored history names.
-#[utoipa::path(get, path = "/v1/history/components/{digest}", tag = "operator",
-    params(("digest" = String, Path, description = "SHA-256 of the component's bytes")),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 404, description = "unknown_policy: the component is not stored")))]
 pub async fn history_component(State(app): State<App>, PathParam(text): PathParam<String>) -> Result<Vec<u8>, Problem> {
     let unknown = |detail: String| Problem::new(Code::UnknownPolicy, detail);
     let digest: Digest = text.parse().map_err(|error| unknown(format!("digest: {error}")))?;

@@ -78,13 +78,6 @@ pub struct RoundComponentQuery {
     pub slot: String,
 }
 
-/// Returns the WebAssembly file of the policy that had a slot in a round.
-///
-/// No token is needed if the super's config sets `rest.public_inputs`.
-#[utoipa::path(get, path = "/v1/rounds/{round}/component", tag = "operator",
-    params(("round" = u64, Path, description = "Round number"), RoundComponentQuery),
-    responses((status = 200, description = "The component", body = Vec<u8>, content_type = "application/octet-stream")),
-    security(("token" = [])))]
 pub async fn round_component(
     _: InputsReader,
     State(app): State<App>,
@@ -128,13 +121,6 @@ fn no_component(round: RoundId, slot: Slot) -> Problem {
         .hint("try a later round")
 }
 
-/// Returns the input and answer of a slot's policy in a round, for each member.
-///
-/// The input is rebuilt from history and checked against its digest in the settlement. No token is needed if the
-/// super's config sets `rest.public_inputs`.
-#[utoipa::path(get, path = "/v1/rounds/{round}/inputs", tag = "operator",
-    params(("round" = u64, Path, description = "Round number"), InputsQuery),
-    responses((status = 200, body = InputsView)), security(("token" = [])))]
 pub async fn inputs(
     _: InputsReader,
     State(app): State<App>,

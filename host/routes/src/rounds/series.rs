@@ -89,8 +89,6 @@ impl Window {
     }
 }
 
-/// Returns presence, points and fuel of the latest rounds, summed in buckets.
-#[utoipa::path(get, path = "/v1/rounds/series", tag = "read", params(SeriesQuery), responses((status = 200, body = RoundSeries)))]
 pub async fn round_series(
     State(app): State<App>,
     QueryParams(query): QueryParams<SeriesQuery>,
@@ -124,12 +122,6 @@ impl NodeRoundsQuery {
     }
 }
 
-/// Lists a member's presence, points, response times and readings in each round.
-///
-/// Without a position, this is the newest page. A page has at most 100 rounds, also with a higher `limit`.
-#[utoipa::path(get, path = "/v1/nodes/{node}/rounds", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), NodeRoundsQuery),
-    responses((status = 200, body = NodeRounds)))]
 pub async fn node_rounds(
     State(app): State<App>,
     caller: Caller,

@@ -12,8 +12,6 @@ use crate::conditions::{ChangeAuthor, Tagged};
 use crate::operate::apply_change;
 use crate::response::ChangeResponse;
 
-/// Returns the title, the text and the notice that the first page shows to visitors.
-#[utoipa::path(get, path = "/v1/page", tag = "read", params(ReadQuery), responses((status = 200, body = PageView)))]
 pub async fn page(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
@@ -22,8 +20,6 @@ pub async fn page(
     app.read(freshness, |state| (Some(state.page_tag()), views::page_view(state))).await.map(Tagged::uncached)
 }
 
-/// Changes the texts of the first page. They are plain text, and apply at once.
-#[utoipa::path(put, path = "/v1/page", tag = "operator", request_body = PageBody, responses((status = 200, body = PageView)))]
 pub async fn set_page(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -186,7 +186,7 @@ impl Filter {
 
         let heading = ChangeHeading::of(change);
         topic.as_deref().is_none_or(|topic| heading.topic == topic)
-            && kind.as_deref().is_none_or(|kind| heading.kind == kind)
+            && kind.as_deref().is_none_or(|kind| heading.kind.name() == kind)
             && operator.as_deref().is_none_or(|operator| heading.author == operator)
             && routine.is_none_or(|routine| heading.routine == routine)
     }
@@ -199,7 +199,7 @@ impl Filter {
 
         let heading = ChangeHeading::of(change);
         let (text, diff) = context.describe(change, &heading);
-        let kind = heading.kind.replace('_', " ");
+        let kind = heading.kind.name().replace('_', " ");
         let mut texts = vec![kind.as_str(), text.as_str(), heading.author, change.reason.as_str()];
         texts.extend(remark.into_iter().chain(diff.iter().map(|difference| difference.text.as_str())));
 
@@ -250,12 +250,6 @@ impl Filter {
     }
 }
 
-/// Lists the changes of the cluster: what changed, who changed it, when and why.
-///
-/// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 10,000 changes
-/// at most, so a page can be short or empty although the list continues. Only operators get the lines about operators
-/// and join tokens.
-#[utoipa::path(get, path = "/v1/changes", tag = "read", params(ChangesQuery), responses((status = 200, body = Changes)))]
 pub async fn changes(
     State(app): State<App>,
     caller: Caller,

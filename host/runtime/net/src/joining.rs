@@ -1,4 +1,4 @@
-//! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::supers::permits` has the
+//! How a new node finds its cluster, and how it becomes a super or a validator. `kernel::rules::access::permits` has the
 //! rules.
 
 pub mod applicant;

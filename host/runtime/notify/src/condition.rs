@@ -318,7 +318,7 @@ mod tests {
     fn a_warning_is_new_only_with_a_new_cause() {
         let warned = |text: &str, causes: &[&'static str]| Condition {
             warning: Some(text.into()),
-            warning_causes: causes.iter().map(|cause| (*cause).into()).collect(),
+            warning_causes: causes.iter().map(|cause| Typed::read((*cause).into())).collect(),
             ..Condition::default()
         };
 
@@ -350,10 +350,10 @@ mod tests {
         let mut condition = Condition::default();
         let mut update = |outcome: &'static str, presence: &'static str, dropped: bool| {
             let node = NodeView {
-                standing: Some("good".into()),
+                standing: Some(Standing::Good.into()),
                 list: Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped }),
-                presence: Some(presence.into()),
-                check: Some(CheckView { outcome: outcome.into(), ..CheckView::default() }),
+                presence: Some(Typed::read(presence.into())),
+                check: Some(CheckView { outcome: Typed::read(outcome.into()), ..CheckView::default() }),
                 ..NodeView::default()
             };
             let next = condition.updated(&NodeDetail { node, ..NodeDetail::default() }, Duration::ZERO).unwrap();
@@ -376,14 +376,14 @@ mod tests {
         let until_ms = std::cell::Cell::new(1);
         let mut update = |outcome: &'static str, presence: &'static str, causes: &[&'static str]| {
             let node = NodeView {
-                standing: Some("good".into()),
+                standing: Some(Standing::Good.into()),
                 list: Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped: false }),
-                presence: Some(presence.into()),
-                check: Some(CheckView { outcome: outcome.into(), ..CheckView::default() }),
+                presence: Some(Typed::read(presence.into())),
+                check: Some(CheckView { outcome: Typed::read(outcome.into()), ..CheckView::default() }),
                 ..NodeView::default()
             };
             let warning = causes.first().map(|_| causes.join("; "));
-            let warning_causes = causes.iter().map(|cause| (*cause).into()).collect();
+            let warning_causes = causes.iter().map(|cause| Typed::read((*cause).into())).collect();
             let certificate_until_ms = causes.contains(&"certificate").then_some(until_ms.get());
             let detail = NodeDetail { node, warning, warning_causes, certificate_until_ms, ..NodeDetail::default() };
             let next = condition.updated(&detail, Duration::ZERO).unwrap();

@@ -3,7 +3,7 @@
 //! Invariants: the filter tests the very address that is dialled, also after a redirect. A service cannot make a check
 //! exceed its time limit, or read without end. Lookups do not count against that limit.
 //!
-//! Not here: which endpoint is checked and when, and the judgement of a reply. `kernel::checks` has those rules.
+//! Not here: which endpoint is checked and when, and the judgement of a reply. `kernel::observe::checks` has those rules.
 #![forbid(unsafe_code)]
 
 mod attempt;
@@ -147,7 +147,7 @@ impl Prober {
         self.authorities.reload();
     }
 
-    /// Sends a request that `kernel::checks::exchange::prepare` has accepted to the addresses of an endpoint, and reads the
+    /// Sends a request that `kernel::observe::checks::exchange::prepare` has accepted to the addresses of an endpoint, and reads the
     /// replies. `transport` is that of the check, which the endpoint's scheme adapts. `filter` may be `None` only if the user
     /// of this machine chose the endpoint.
     pub fn visit<'a>(

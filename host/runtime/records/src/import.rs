@@ -26,18 +26,6 @@ use wire::records::{MESSAGE_BYTES, read_import};
 use crate::routes::RecordsApp;
 use crate::sync::{RecordSync, SyncMode};
 
-/// Stores sealed records from an export, after checking their certificates.
-///
-/// `pingward record import` sends this request for each part of a file. Other nodes then copy the records from a
-/// validator that has imported them. Importing records again changes nothing.
-///
-/// If the node refuses some batches, it still stores the others. The answer is then the problem `not_imported`, whose
-/// field `result` is an ImportedRecords.
-#[utoipa::path(post, path = "/v1/records/import", tag = "records",
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated import changes nothing")),
-    request_body(description = "Whole sealed batches in CBOR, as validators stream them; at most 10 MiB", content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 200, body = ImportedRecords), (status = 403, description = "ask_a_node: supers store no records"),
-        (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
 pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> Result<Json<ImportedRecords>, Problem> {
     let body = body(request, MESSAGE_BYTES).await?;
     let batches = read_import(&body).map_err(|error| Problem::new(Code::BadPayload, error.to_string()))?;
@@ -55,15 +43,6 @@ pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> 
     Ok(Json(result))
 }
 
-/// Makes the cluster learn the sets of validators from the keys that were saved with an export.
-///
-/// The body is a saved answer of `GET /v1/directory`. A validator forwards it to the supers, which accept it only if
-/// a present or earlier super that they know has signed it. The answer lists what this node has learned. Known
-/// sets keep their keys, but can get a tenure and an admin's later decisions.
-#[utoipa::path(post, path = "/v1/records/import/keys", tag = "records", request_body = Envelope,
-    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated import changes nothing")),
-    responses((status = 200, body = ImportedSets), (status = 403, description = "ask_a_node: supers store no records"),
-        (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
 pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Result<Json<ImportedSets>, Problem> {
     let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let sync = storing_sync(&app)?;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use api::directory::Directory;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::status::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
@@ -55,8 +57,15 @@ pub struct RecordsPart {
 
 impl RecordsPart {
     /// The routes that the console of a node with records lists.
-    pub const LINKS: &[&str] =
-        &["/v1/status", "/v1/records", "/v1/events", "/v1/problems", "/readyz", "/metrics", "/openapi.json"];
+    pub const LINKS: &[&str] = &[
+        op::Status::PATH,
+        op::Records::PATH,
+        op::Events::PATH,
+        op::Problems::PATH,
+        op::Readyz::PATH,
+        op::Metrics::PATH,
+        op::Description::PATH,
+    ];
 
     /// Starts to report each sealed batch as an event.
     pub fn publish_events(&self, events: Events, tasks: &Tasks) {

@@ -1,12 +1,12 @@
 //! The route that submits a record.
-#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use api::header;
+use api::kinds::RecordState;
 use api::problem::{Code, Problem};
 use api::records::{CertificateView, Submitted, header_text, signature_text};
+use api::{header, op};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, TRANSFER_ENCODING};
@@ -20,7 +20,7 @@ use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
 use rest::repeats::RepeatMark;
 use rest::signed::{UnverifiedPayload, is_opaque, read_envelope, read_well_formed_envelope};
-use rest::{App, Route, RouteTable, Routes, route};
+use rest::{App, Route, RouteTable, Routes, Served as _};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, sleep_until};
 use utoipa::{IntoParams, ToSchema};
@@ -30,8 +30,13 @@ use crate::reader::find_stored;
 use crate::record_keys::{OrderedRecord, order_or_find, other_cluster_hint, submit_once, submit_signed_once};
 use crate::{RecordsPart, import};
 
-pub const ROUTES: &[Route<RecordsApp>] =
-    &[route!(Public: submit), route!(Admin: import::import_records), route!(Admin: import::import_keys)];
+pub fn routes() -> Vec<Route<RecordsApp>> {
+    vec![
+        op::SubmitRecord::route(submit).query::<SubmitQuery>(),
+        op::ImportRecords::route(import::import_records),
+        op::ImportKeys::route(import::import_keys),
+    ]
+}
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key` or `expires_ms`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
@@ -59,7 +64,7 @@ impl AsRef<App> for RecordsApp {
 impl RecordsPart {
     /// The routes of a node that accepts records.
     pub fn routes(&self, app: &App) -> Routes {
-        static TABLE: LazyLock<RouteTable<RecordsApp>> = LazyLock::new(|| RouteTable::new(ROUTES));
+        static TABLE: LazyLock<RouteTable<RecordsApp>> = LazyLock::new(|| RouteTable::new(routes()));
         TABLE.with_state(RecordsApp { app: app.clone(), part: self.clone() })
     }
 }
@@ -84,28 +89,6 @@ pub enum Wait {
     Sealed,
 }
 
-/// Submits a record.
-///
-/// The body is a DSSE envelope signed by its author, type `application/vnd.pingward.record`. Its payload is one line of
-/// JSON, as described by RecordHeader, then a newline and the record's body: any bytes, at most 65,536.
-///
-/// For any other body, this node is the author and pays the fee. It accepts such bodies only from its operator, unless
-/// `records.raw` is `open`. A body that only resembles an envelope is refused as a mistake, unless its content type is
-/// `application/octet-stream`.
-///
-/// Submitting the same record again gives the same response, also after its expiry, while a validator stores it.
-///
-/// A web page of an origin in `rest.allowed_origins` can submit an envelope, but no other body.
-#[utoipa::path(post, path = "/v1/records", tag = "records", params(SubmitQuery,
-        ("Idempotency-Key" = Option<String>, Header, description = "For an hour, the same author, key and body give the same record on this node, even if the author signs it again")),
-    request_body(description = "An envelope, or the body of a record without a signature",
-        content((api::envelope::Envelope = "application/json"), (Vec<u8> = "application/octet-stream"))),
-    responses((status = 202, body = Submitted, description = "The record is ordered; with wait=sealed: it is not sealed yet"),
-        (status = 201, body = Submitted, description = "wait=sealed: a quorum has signed or refused it"),
-        (status = 401, description = "sign_it"), (status = 403, description = "ask_a_node: supers accept no records"),
-        (status = 409, description = "insufficient: the fee is above the balance of the author's wallet; restore_unconfirmed: the cluster has lost history"),
-        (status = 415, description = "body_encoded"),
-        (status = 503, description = "no_policy, no_validators, records_full, no_super")))]
 pub async fn submit(
     caller: Caller,
     State(RecordsApp { app, part }): State<RecordsApp>,
@@ -168,7 +151,7 @@ pub async fn submit(
         digest: digest.to_string(),
         sequence,
         batch,
-        state: "ordered".into(),
+        state: RecordState::Ordered.into(),
         certificate: None,
         fee: fee.map(|fee| fee.0),
         expires_ms: None,
@@ -190,7 +173,7 @@ pub async fn submit(
             () = stopping => None,
         };
         if let Some(sealed) = sealed {
-            response.state = sealed.proof.verdict.name().into();
+            response.state = RecordState::of(&sealed.proof.verdict).into();
             response.ordered_ms = Some(sealed.ordered_ms);
             response.certificate = Some(CertificateView::of(&sealed.proof));
             return Ok((StatusCode::CREATED, Json(response)).into_response());

@@ -16,9 +16,10 @@ pub(crate) mod whoami;
 use std::convert::Infallible;
 
 use api::action::ActionKind;
-use api::hint;
 use api::key_token::{self, KeyToken, Scope};
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
+use api::{hint, op};
 use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
@@ -26,7 +27,6 @@ use config::Role;
 use kernel::base::format::format_duration;
 use kernel::model::access::{NamedOperator, OperatorRole};
 use kernel::{AuthMethod, Author, Digest, NodeId, State};
-use serde::{Deserialize, Serialize};
 
 use crate::App;
 use crate::directory::known_directory;
@@ -39,37 +39,8 @@ pub use cross_site::reject_cross_site;
 pub use token_headers::TOKEN_HEADER;
 
 /// The routes that never ask the leader, so that operators can watch and back up a super that has none.
-const LOCAL_ROUTES: [&str; 5] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics", "/v1/cluster/backup/records"];
-
-/// Who may call a route. `openapi.json` has it as `x-right`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Right {
-    /// Anybody, always: health, the console's files, and requests that carry a signature.
-    Public,
-    /// Anybody, or any operator if `rest.public` is `false`.
-    Read,
-    /// Like `Read`, and a key may read about itself. The handler must heed [`Caller::only_about`] or [`OnlyAbout`],
-    /// unless every key may read its answer.
-    #[serde(rename(serialize = "read"))]
-    Own,
-    Auditor,
-    Operator,
-    Admin,
-}
-
-impl Right {
-    /// The lowest role that has this right; `None` if it needs no token.
-    pub const fn role(self, public_reads: bool) -> Option<OperatorRole> {
-        match self {
-            Self::Public => None,
-            Self::Read | Self::Own if public_reads => None,
-            Self::Read | Self::Own | Self::Auditor => Some(OperatorRole::Auditor),
-            Self::Operator => Some(OperatorRole::Operator),
-            Self::Admin => Some(OperatorRole::Admin),
-        }
-    }
-}
+const LOCAL_ROUTES: [&str; 5] =
+    [op::Status::PATH, op::Events::PATH, op::Profile::PATH, op::Metrics::PATH, op::BackupRecords::PATH];
 
 /// An operator, and how it authenticated. As an extractor, it rejects all other clients.
 #[derive(Clone, Debug)]
@@ -282,7 +253,7 @@ fn token_level(parts: &Parts) -> ReadLevel {
 
 fn needed_scope(parts: &Parts) -> Scope {
     match parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str) {
-        Some("/v1/records" | "/v1/records/{digest}" | "/v1/directory" | "/v1/validators/keys") => Scope::Records,
+        Some(op::Records::PATH | op::Record::PATH | op::Directory::PATH | op::ValidatorKeys::PATH) => Scope::Records,
         _ => Scope::Everything,
     }
 }

@@ -3,38 +3,41 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use api::op;
+use api::operation::Right;
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::http::Method;
 use store::StoreError;
 
-use crate::access::{AdminAuth, Caller, Right, whoami};
+use crate::access::{AdminAuth, Caller, whoami};
 use crate::capacity::Capacity;
-use crate::route_table::{Route, RouteTable};
+use crate::route_table::{Route, RouteTable, Served as _};
 use crate::{
-    Context, console, cors, directory, events, health, metrics, other_roles, profiling, records, route, serve, status,
-    watch,
+    Context, console, cors, directory, events, health, metrics, other_roles, profiling, records, serve, status, watch,
 };
 
 /// The routes of all roles.
-pub const ROUTES: &[Route<App>] = &[
-    route!(Read: status::status),
-    route!(Own: records::list),
-    route!(Own: records::get_record),
-    route!(Read: watch::watch),
-    route!(Own: directory::directory),
-    route!(Own: directory::validator_keys),
-    route!(Auditor: profiling::record_profile),
-    route!(Read: events::events),
-    route!(Public: whoami::whoami),
-    route!(Public: health::problems),
-    route!(Public: health::startupz),
-    route!(Public: health::livez),
-    route!(Public: health::readyz),
-    route!(Read: metrics::route::metrics),
-    route!(Public: health::openapi_json),
-    route!(Public: console::index),
-];
+pub fn routes() -> Vec<Route<App>> {
+    vec![
+        op::Status::route(status::status).query::<status::StatusQuery>(),
+        op::Records::route(records::list).query::<records::RecordsQuery>(),
+        op::Record::route(records::get_record),
+        op::WatchRecords::route(watch::watch).query::<watch::WatchQuery>(),
+        op::Directory::route(directory::directory),
+        op::ValidatorKeys::route(directory::validator_keys),
+        op::Profile::route(profiling::record_profile).query::<profiling::ProfileQuery>(),
+        op::Events::route(events::events).query::<events::EventsQuery>(),
+        op::WhoAmI::route(whoami::whoami),
+        op::Problems::route(health::problems),
+        op::Startupz::route(health::startupz),
+        op::Livez::route(health::livez),
+        op::Readyz::route(health::readyz),
+        op::Metrics::route(metrics::route::metrics),
+        op::Description::route(health::openapi_json),
+        op::Console::route(console::index),
+    ]
+}
 
 /// The state of all routes.
 #[derive(Clone)]
@@ -63,7 +66,7 @@ impl App {
 
     /// All routes of the node.
     pub fn router(&self) -> Router {
-        static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
+        static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(routes()));
         let mut routes = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
         other_roles::add_refusals(&mut routes, self);
         routes.add(Method::GET, console::FILE_ROUTE, Right::Public, console::file);

@@ -158,8 +158,6 @@ static TAGGED_FILES: LazyLock<BTreeMap<&str, (&str, Tag, CompressedOnce)>> = Laz
     FILES.iter().map(|(path, text)| (*path, tagged(text))).collect()
 });
 
-/// Returns the console for browsers, with links to the routes.
-#[utoipa::path(get, path = "/", tag = "health", responses((status = 200, description = "A page with links", content_type = "text/html", body = String)))]
 pub async fn index(
     forwarded: Option<Extension<ForwardedRequest>>,
     known: IfNoneMatch,

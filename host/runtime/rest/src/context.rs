@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api::directory::Directory;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::settings::PageView;
 use api::status::{Check, Status};
@@ -79,7 +81,7 @@ pub trait RoleApi: Any + Send + Sync {
 
     /// The directory in an envelope that a super has signed.
     fn signed_directory(self: Arc<Self>, app: &App) -> Answer<'_, Response> {
-        Box::pin(std::future::ready(Err(self.refusal(app.context().role, "/v1/directory"))))
+        Box::pin(std::future::ready(Err(self.refusal(app.context().role, op::Directory::PATH))))
     }
 
     /// Reads the records of this node.

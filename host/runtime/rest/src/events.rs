@@ -5,6 +5,8 @@ use std::sync::Arc;
 use api::events::{EventKind, LaggedEvent};
 use api::json::to_json;
 use api::kinds::LAGGED;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -28,7 +30,7 @@ use crate::paging::START;
 use crate::requester::Requester;
 
 /// Path of the route. The metric of response times leaves it out.
-pub const ROUTE: &str = "/v1/events";
+pub const ROUTE: &str = op::Events::PATH;
 /// Maximum number of events buffered for one client.
 const BUFFERED_EVENTS: usize = 16;
 
@@ -48,15 +50,6 @@ pub struct EventsQuery {
     pub follow: Option<bool>,
 }
 
-/// Streams events as they happen (server-sent events).
-///
-/// The stream begins with its position: an `id` without data, which browsers remember. Each event has an `id` too. A
-/// node keeps its latest 4,096 events, and only in memory. A client that reconnects with the last id receives those that
-/// it missed. After a restart, at another node, or if one is no longer stored, it receives an event `lagged` and must
-/// reload its data. Only operators get the change log's lines about operators and join tokens.
-#[utoipa::path(get, path = "/v1/events", tag = "read", params(EventsQuery),
-    responses((status = 200, description = "Events with JSON data; EventData describes the data by the name of the event",
-        content_type = "text/event-stream", body = String)))]
 pub async fn events(
     State(app): State<App>,
     KnownOperator(operator): KnownOperator,

@@ -1,9 +1,9 @@
 //! The header `Idempotency-Key`. A client that got no answer repeats its request with the same key: it gets the first
 //! answer, and the request has no second effect.
 //!
-//! The answers to operators' requests are in the replicated state (`kernel::operator::idempotency`), so the client can
+//! The answers to operators' requests are in the replicated state (`kernel::apply::idempotency`), so the client can
 //! ask another super. Keys of records are in `records::record_keys`. Those of other signed requests are in the
-//! signer's receipts (`kernel::points::receipts`).
+//! signer's receipts (`kernel::rules::points::receipts`).
 
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;

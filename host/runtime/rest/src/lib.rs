@@ -8,11 +8,10 @@
 //! [`input`] and [`access`], and do slow work within the [`requester`]'s share of the [`capacity`].
 //! Every error is an [`api::problem::Problem`].
 //!
-//! Invariants: no client input causes a panic. Every route declares its [`access::Right`], which is checked before its
+//! Invariants: no client input causes a panic. Every route has a [`Right`](api::operation::Right), which is checked before its
 //! handler runs, and its [`parameters`]. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
 //! unsigned records.
 #![forbid(unsafe_code)]
-#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 pub mod access;
 pub mod admin_socket;
@@ -47,12 +46,13 @@ mod route_table;
 pub mod serve;
 pub mod short_ids;
 mod short_names;
+pub mod signature;
 pub mod signed;
 pub mod startup;
 mod status;
 pub mod tag;
 pub mod watch;
 
-pub use app::{App, ROUTES, Routers, store_failed};
+pub use app::{App, Routers, routes, store_failed};
 pub use context::{Answer, Context, RoleApi, wrong_role};
-pub use route_table::{Route, RouteTable, Routes, describe};
+pub use route_table::{Route, RouteTable, Routes, Served, describe};

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
 
+use api::operation::Right;
 use axum::http;
 use serde::Deserialize;
 
-use crate::access::Right;
 use crate::health::DESCRIPTION;
 use crate::{App, Routes};
 

@@ -38,12 +38,6 @@ pub struct ProfileQuery {
     seconds: Option<u64>,
 }
 
-/// Records a profile of this node, in the format of pprof.
-///
-/// The body is complete after `seconds`. Closing the connection ends the recording.
-#[utoipa::path(get, path = "/v1/profile", tag = "cluster", params(ProfileQuery),
-    responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 409, description = "cannot_profile")))]
 pub async fn record_profile(QueryParams(query): QueryParams<ProfileQuery>) -> Result<Response, Problem> {
     let seconds = query.seconds.unwrap_or(30);
     if !(1..=MAX_PROFILE_SECONDS).contains(&seconds) {

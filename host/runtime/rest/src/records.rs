@@ -100,15 +100,6 @@ pub struct PageRequest {
     pub limit: usize,
 }
 
-/// Returns a record with its certificate.
-///
-/// A node that does not store it fetches it from a validator. A super knows records until they expire, and their bodies
-/// until they are sealed. Other nodes answer 404 before the seal; the node that accepted the record adds
-/// `"state":"ordered"` to that error. If reads are private, a key token shows only the records of that key.
-#[utoipa::path(get, path = "/v1/records/{digest}", operation_id = "one", tag = "records",
-    params(("digest" = String, Path, description = "`sha256:` and 64 hex digits, or at least 8 of the digits")),
-    responses((status = 200, body = RecordView), (status = 404, description = "unknown_record, unknown_record_here"),
-        (status = 410, description = "record_deleted"), (status = 503, description = "not_ready: the record may exist")))]
 pub async fn get_record(
     State(app): State<App>,
     OnlyAbout(reader): OnlyAbout,
@@ -176,12 +167,6 @@ pub struct RecordsQuery {
     pub body: Option<String>,
 }
 
-/// Lists sealed records, ordered by cluster incarnation and sequence number.
-///
-/// Without a position, this is the newest page. Without `author`, `from`, `to` and `body`, the list has the records that
-/// this node stores. With one of them, a follower or validator asks the validators for the records that it lacks. A
-/// super knows only the records that have not expired. If reads are private, a key token implies its key as `author`.
-#[utoipa::path(get, path = "/v1/records", tag = "records", params(RecordsQuery), responses((status = 200, body = RecordsPage)))]
 pub async fn list(
     State(app): State<App>,
     OnlyAbout(reader): OnlyAbout,

@@ -1,67 +1,89 @@
-//! Lists of routes. Every route is declared together with its right and its description, so none is unprotected and
-//! `openapi.json` is complete.
+//! Lists of routes. A route joins an operation of the API to its handler, so none is unprotected and `openapi.json` is
+//! complete.
 
 use std::sync::Arc;
 
+use api::operation::{Operation, Right};
 use axum::extract::Request;
 use axum::http::Method;
 use axum::response::Response;
 use futures_util::future::BoxFuture;
 use serde_json::json;
+use utoipa::IntoParams;
 use utoipa::openapi::security::SecurityRequirement;
 use utoipa::openapi::{OpenApi, RefOr, path};
 
-use crate::access::Right;
+use crate::signature::{Reads, Sends, Signature};
 use crate::tag::describe_if_match;
-
-/// Declares the [`Route`] of a handler with `#[utoipa::path]`, and the [`Right`] that it needs: `route!(Read: bans::bans)`.
-#[macro_export]
-macro_rules! route {
-    ($right:ident: $($handler:ident)::+) => {{
-        // This derive is utoipa's only public way to the tags and schemas of a handler.
-        #[derive(::utoipa::OpenApi)]
-        #[openapi(paths($($handler)::+))]
-        struct Declaration;
-
-        $crate::Route::new::<Declaration>(
-            $crate::access::Right::$right,
-            |request, state| ::axum::handler::Handler::call($($handler)::+, request, state),
-        )
-    }};
-}
 
 /// All handlers have this one type. Otherwise the compiler would build axum's services for each handler, and prove in
 /// each of their functions that the whole state of a super is `Sync`.
-type Handler<S> = fn(Request, S) -> BoxFuture<'static, Response>;
+type Handler<S> = Arc<dyn Fn(Request, S) -> BoxFuture<'static, Response> + Send + Sync>;
 /// A handler with its state.
 type BoundHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
-/// A handler with its right and its description.
+/// Gives an operation its route: `op::Bans::route(bans).query::<ListQuery>()`.
+pub trait Served: Operation {
+    /// This compiles only if the handler has the operation's body and answer.
+    fn route<S, H, Extractors, Arguments, Last, Output>(handler: H) -> Route<S>
+    where
+        H: axum::handler::Handler<Extractors, S, Future = BoxFuture<'static, Response>>,
+        H: Signature<Arguments, Last, Output>,
+        Last: Reads<Self::Body>,
+        Output: Sends<Self::Answer>,
+    {
+        Route {
+            path: Self::PATH,
+            method: Self::METHOD,
+            right: Self::RIGHT,
+            query: Vec::new(),
+            handler: Arc::new(move |request, state| handler.clone().call(request, state)),
+            declaration: Self::describe,
+        }
+    }
+}
+
+impl<O: Operation> Served for O {}
+
+/// An operation with its handler.
 pub struct Route<S> {
+    path: &'static str,
+    method: Method,
     right: Right,
+    query: Vec<path::Parameter>,
     handler: Handler<S>,
-    /// Builds a document with only this route and its schemas.
     declaration: fn() -> OpenApi,
 }
 
 impl<S> Route<S> {
-    /// Only for [`route!`].
-    pub const fn new<D: utoipa::OpenApi>(right: Right, handler: Handler<S>) -> Self {
-        Self { right, handler, declaration: D::openapi }
+    /// Accepts the fields of this type in the query. Other parameters are refused.
+    #[must_use]
+    pub fn query<Query: IntoParams>(mut self) -> Self {
+        self.query.extend(Query::into_params(|| None));
+        self
     }
 
-    /// Its declaration, with its right and its conditions.
+    /// Its declaration, with its query, its right and its conditions.
     fn describe(&self) -> OpenApi {
         let mut api = (self.declaration)();
-        for (path, item) in &mut api.paths.paths {
-            for (method, operation) in declared_operations(item) {
+        for item in api.paths.paths.values_mut() {
+            for operation in [&mut item.get, &mut item.put, &mut item.post, &mut item.delete].into_iter().flatten() {
+                self.describe_query(operation);
                 describe_right(self.right, operation);
-                if method != Method::GET {
-                    describe_if_match(path, operation);
+                if self.method != Method::GET {
+                    describe_if_match(self.path, operation);
                 }
             }
         }
         api
+    }
+
+    /// The query stands between the parameter of the path and the headers.
+    fn describe_query(&self, operation: &mut path::Operation) {
+        let first = usize::from(self.path.contains('{'));
+        for (at, parameter) in (first..).zip(&self.query) {
+            operation.parameters.get_or_insert_default().insert(at, RefOr::T(parameter.clone()));
+        }
     }
 }
 
@@ -75,61 +97,39 @@ fn describe_right(right: Right, operation: &mut path::Operation) {
     }
 }
 
-/// The operations of a path, for the methods that the API uses.
-fn declared_operations(item: &mut path::PathItem) -> impl Iterator<Item = (Method, &mut path::Operation)> {
-    let methods = [
-        (Method::GET, item.get.as_mut()),
-        (Method::PUT, item.put.as_mut()),
-        (Method::POST, item.post.as_mut()),
-        (Method::DELETE, item.delete.as_mut()),
-    ];
-    methods.into_iter().filter_map(|(method, operation)| Some((method, operation?)))
-}
-
 /// One method of one path, who may call it, and its handler.
 #[derive(Clone)]
-pub(crate) struct RouteMethod<H = BoundHandler> {
+pub(crate) struct RouteMethod {
     pub(crate) path: String,
     pub(crate) method: Method,
     pub(crate) right: Right,
     /// The parameters of its query; `None` if it takes any.
     pub(crate) parameters: Option<Vec<String>>,
-    pub(crate) handler: H,
+    pub(crate) handler: BoundHandler,
 }
 
 /// Handlers that still need their state. The listeners and the nodes of a process share one table.
-pub struct RouteTable<S>(Vec<RouteMethod<Handler<S>>>);
+pub struct RouteTable<S>(Vec<Route<S>>);
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
-    pub fn new(routes: &[Route<S>]) -> Self {
-        let mut route_methods = Vec::new();
-        for &Route { right, handler, declaration } in routes {
-            for (path, mut item) in declaration().paths.paths {
-                for (method, operation) in declared_operations(&mut item) {
-                    let parameters = Some(query_parameters(operation));
-                    route_methods.push(RouteMethod { path: path.clone(), method, right, parameters, handler });
-                }
-            }
-        }
-        Self(route_methods)
+    pub const fn new(routes: Vec<Route<S>>) -> Self {
+        Self(routes)
     }
 
     pub fn with_state(&self, state: S) -> Routes {
-        let bind = |RouteMethod { path, method, right, parameters, handler }: RouteMethod<Handler<S>>| {
+        let bound = self.0.iter().map(|route| {
+            let handler = Arc::clone(&route.handler);
             let state = state.clone();
-            let handler: BoundHandler = Arc::new(move |request| handler(request, state.clone()));
-            RouteMethod { path, method, right, parameters, handler }
-        };
-        Routes(self.0.iter().cloned().map(bind).collect())
+            RouteMethod {
+                path: route.path.to_owned(),
+                method: route.method.clone(),
+                right: route.right,
+                parameters: Some(route.query.iter().map(|parameter| parameter.name.clone()).collect()),
+                handler: Arc::new(move |request| handler(request, state.clone())),
+            }
+        });
+        Routes(bound.collect())
     }
-}
-
-fn query_parameters(operation: &path::Operation) -> Vec<String> {
-    let name = |parameter: &RefOr<path::Parameter>| match parameter {
-        RefOr::T(parameter) if parameter.parameter_in == path::ParameterIn::Query => Some(parameter.name.clone()),
-        RefOr::T(_) | RefOr::Ref(_) => None,
-    };
-    operation.parameters.iter().flatten().filter_map(name).collect()
 }
 
 /// The description of these routes, from which `openapi.json` is generated.

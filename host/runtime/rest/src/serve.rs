@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::action::ActionKind;
-use api::hint;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
+use api::{hint, op};
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
 use axum::http::{HeaderValue, Method, StatusCode, Version, header};
@@ -34,7 +35,7 @@ use crate::{App, Routes, compression, deadline, end_mark, events, health, reques
 /// timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The route that stages a policy. Its response waits for the compiler.
-pub const STAGE_ROUTE: &str = "/v1/policies/{slot}";
+pub const STAGE_ROUTE: &str = op::Stage::PATH;
 /// The route of an unknown path, in metrics and in the log.
 const NO_ROUTE: &str = "none";
 

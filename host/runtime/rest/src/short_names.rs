@@ -2,10 +2,12 @@
 //!
 //! axum's `MatchedPath` keeps the short name. So a route that `access` recognises by that path must not get one.
 
+use api::op;
+use api::operation::Operation as _;
 use axum::http::Uri;
 
 const NAMES: [(&str, &str); 3] =
-    [("/get_follower_queue", "/v1/followers/queue"), ("/node_info", "/v1/nodes"), ("/get_rewards", "/v1/rewards")];
+    [("/get_follower_queue", op::Queue::PATH), ("/node_info", op::Nodes::PATH), ("/get_rewards", op::Rewards::PATH)];
 
 /// The short name of a route, if it has one.
 pub(crate) fn of(route: &str) -> Option<&'static str> {

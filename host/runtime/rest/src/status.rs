@@ -24,8 +24,6 @@ pub struct StatusQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns the status of this node.
-#[utoipa::path(get, path = "/v1/status", tag = "read", params(StatusQuery), responses((status = 200, body = Status)))]
 pub async fn status(
     State(app): State<App>,
     addresses: Addresses,

@@ -2,12 +2,14 @@
 //! current.
 //!
 //! The tag is part of the command and is checked when the command is applied, so no other change can happen in between.
-//! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`.
+//! A tag covers values that operators change, but not values that change in every round: see `kernel::apply::tags`.
 //! So a read returns 304 (not modified) only if the tag covers the complete response.
 //!
 //! All tags are weak (`W/"…"`), because they cover values and not bytes: responses with one tag can differ in their
 //! compression, or in the number of the round.
 
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, Request};
 use axum::http::request::Parts;
@@ -22,27 +24,27 @@ use crate::body::omitted_body;
 
 /// Routes whose changes support `If-Match`.
 const IF_MATCH_ROUTES: [&str; 21] = [
-    "/v1/settings",
-    "/v1/nodes/{node}/class",
-    "/v1/nodes/{node}/labels",
-    "/v1/nodes/{node}/endpoint",
-    "/v1/bans",
-    "/v1/bans/lift",
-    "/v1/maintenance/add",
-    "/v1/maintenance/lift",
-    "/v1/keys/{key}/admit",
-    "/v1/operators/{name}",
-    "/v1/page",
-    "/v1/policies/activate",
-    "/v1/policies/{slot}/accept",
-    "/v1/policies/{slot}/activate",
-    "/v1/policies/{slot}/rollback",
-    "/v1/policies/{slot}/shadow",
-    "/v1/cluster/members",
-    "/v1/cluster/members/{node}",
-    "/v1/cluster/members/{node}/promote",
-    "/v1/validators",
-    "/v1/validators/{node}",
+    op::SetSettings::PATH,
+    op::SetClass::PATH,
+    op::SetLabels::PATH,
+    op::ApproveEndpoint::PATH,
+    op::Ban::PATH,
+    op::LiftBans::PATH,
+    op::AddMaintenance::PATH,
+    op::LiftMaintenance::PATH,
+    op::AdmitKey::PATH,
+    op::RevokeOperator::PATH,
+    op::SetPage::PATH,
+    op::ActivateAll::PATH,
+    op::AcceptPolicy::PATH,
+    op::Activate::PATH,
+    op::Rollback::PATH,
+    op::SetShadow::PATH,
+    op::AddSuper::PATH,
+    op::RemoveSuper::PATH,
+    op::PromoteSuper::PATH,
+    op::AddValidator::PATH,
+    op::RemoveValidator::PATH,
 ];
 
 /// The text of a tag between its quotes.

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use api::json::to_json;
 use api::kinds::LAGGED;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::records::RecordView;
 use axum::extract::State;
@@ -39,7 +41,7 @@ mod remark;
 mod source;
 
 /// Path of the route. The metric of response times leaves it out.
-pub const ROUTE: &str = "/v1/records/watch";
+pub const ROUTE: &str = op::WatchRecords::PATH;
 /// Maximum number of records buffered for one client.
 const BUFFERED_RECORDS: usize = 4;
 /// How often a waiting stream asks whether its node still stores new records.
@@ -61,21 +63,6 @@ pub struct WatchQuery {
     pub follow: Option<bool>,
 }
 
-/// Streams records with their certificates as they are sealed (server-sent events).
-///
-/// The stream begins with its position: an `id` without data, which browsers remember. Each event `record` contains a
-/// RecordView. A client that reconnects with its last event id receives all later records that this node stores.
-///
-/// After a sequence number, the stream has each later record once. It also has an earlier record that is sealed only
-/// while the stream is open.
-///
-/// An event `lagged` with `ends_at` means that the client's position is beyond the last record, which is at `ends_at`.
-/// Otherwise its `hint` says which records are left out. On a super, the bodies of sealed records are null.
-///
-/// With `after` and `follow=false`, the stream has the records that were sealed when it began. If the node may lack
-/// some, a last event `lagged` has `"incomplete":true`. A response that cannot reach its end is aborted.
-#[utoipa::path(get, path = "/v1/records/watch", tag = "records", params(WatchQuery),
-    responses((status = 200, description = "A stream of sealed records", content_type = "text/event-stream", body = String)))]
 pub async fn watch(
     State(app): State<App>,
     headers: HeaderMap,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::json::{non_empty, operator_name};
 use api::policies::{Difference, PolicyParts};
-use api::status::{ChangeView, NamedNode, ReplacedPolicy};
+use api::status::{ChangeKind, ChangeView, NamedNode, ReplacedPolicy};
 use kernel::model::policies::PolicyRow;
 use kernel::rules::policies::NEUTRAL;
 use kernel::{AuthMethod, ChangeLogEntry, ChangeSubject, Digest, NodeId, PolicyStep, Settings, State};
@@ -180,7 +180,7 @@ pub struct ChangeHeading<'a> {
     /// As [`ChangeView::topic`].
     pub topic: &'static str,
     /// As [`ChangeView::kind`].
-    pub kind: &'static str,
+    pub kind: ChangeKind,
     /// As [`ChangeView::author`].
     pub author: &'a str,
     /// As [`ChangeView::routine`].

@@ -9,7 +9,7 @@
 //! 3. **Compile.** The checklist asks the [`Engine`] for machine code. One function looks into all caches
 //!    (`engine::caches`). If none has the code, a child process compiles it (`compile`). The crate `compiler` sets up
 //!    that child and the cache of a node.
-//! 4. **Stage and activate.** The super proposes the bytes and the config to the log. `kernel::policies` stores them
+//! 4. **Stage and activate.** The super proposes the bytes and the config to the log. `kernel::rules::policies` stores them
 //!    under their digest, fixes their answers of WASI, and schedules the first round.
 //! 5. **Load.** Each super, validator, audit and backtest keeps its compiled policies in a [`Loader`]. A command that
 //!    runs one policy calls [`prepare`] (`loader`).

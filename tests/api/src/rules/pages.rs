@@ -1,5 +1,7 @@
 //! One loop reads every list.
 
+use api::operation::Read;
+use axum::http::Method;
 use commands::client::ApiClient;
 use commands::client::pages::{self, Page, Position};
 use serde_json::Value;
@@ -138,7 +140,7 @@ async fn read_as_command(
             all.fields = page.fields;
             Ok(())
         };
-        let list = pages::List::new(&api, path, field).sorted(Some(sort));
+        let list = pages::List::new(&api, Read::<()>::unchecked(Method::GET, path), field).sorted(Some(sort));
         list.read(&Position::Default, limit, &mut add).await.unwrap();
         all
     };

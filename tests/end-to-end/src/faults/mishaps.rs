@@ -4,7 +4,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use api::operation::Read;
 use commands::text::pluralize;
+use http::Method;
 use serde_json::Value;
 
 use super::{Run, print_progress};
@@ -139,7 +141,10 @@ impl Run<'_> {
 
 /// Reads a response. If it is an error, returns its text as a JSON string.
 async fn read_any(api: &commands::client::ApiClient, route: &str) -> Option<Value> {
-    match tokio::time::timeout(Duration::from_secs(3), api.get(route)).await.ok()? {
+    match tokio::time::timeout(Duration::from_secs(3), api.get(Read::<Value>::unchecked(Method::GET, route)))
+        .await
+        .ok()?
+    {
         Ok(value) => Some(value),
         Err(failure) => Some(Value::String(format!("{failure} {failure:?}"))),
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use api::header::{Header, random_nonce};
+use api::operation::Call;
 use commands::client::ApiClient;
 use config::PeerAddress;
 use http::Method;
@@ -101,7 +102,14 @@ impl Run<'_> {
         let mut last_error = String::new();
         let added = until_async("a validator to be added", async || {
             let leader = self.supers.leader().await.ok()?;
-            match self.supers.all().get(leader)?.admin().send(Method::POST, "/v1/validators", &body).await {
+            match self
+                .supers
+                .all()
+                .get(leader)?
+                .admin()
+                .send(Call::<_, Value>::unchecked(Method::POST, "/v1/validators"), &body)
+                .await
+            {
                 Ok(_) => Some(()),
                 Err(failure) => {
                     last_error = failure.to_string();
@@ -229,7 +237,11 @@ fn signed_record(cluster: &str) -> Option<Value> {
 
 /// Submits a record. Returns its digest and sequence number.
 async fn submit_record(api: &ApiClient, envelope: &Value) -> Result<(String, u64), String> {
-    let result = tokio::time::timeout(ANSWER_TIMEOUT, api.send(Method::POST, "/v1/records", envelope)).await;
+    let result = tokio::time::timeout(
+        ANSWER_TIMEOUT,
+        api.send(Call::<_, Value>::unchecked(Method::POST, "/v1/records"), envelope),
+    )
+    .await;
     let answer = result.map_err(|_| "no answer".to_owned())?.map_err(|failure| failure.to_string())?;
     let digest = answer["digest"].as_str().map(str::to_owned);
     digest.zip(answer["sequence"].as_u64()).ok_or_else(|| format!("the answer has no sequence number: {answer}"))

@@ -2,6 +2,7 @@
 //! and before and after the new policy decides its first round. Some changes are rollbacks.
 
 use anyhow::{Context as _, Result, ensure};
+use api::operation::Call;
 use config::builtin;
 use http::Method;
 use serde_json::{Value, json};
@@ -94,7 +95,7 @@ impl Run<'_> {
         let staged = until_async("a policy to be staged", async || {
             for at in self.supers.members() {
                 let parts = [("component", builtin.component), ("config", config.as_bytes())];
-                match self.supers.all().get(at)?.admin().upload(&route, &parts).await {
+                match self.supers.all().get(at)?.admin().upload(&Call::unchecked(Method::POST, &route), &parts).await {
                     Ok(answer) => return answer["digest"].as_str().map(Into::into),
                     Err(failure) => last_error = failure.to_string(),
                 }
@@ -128,7 +129,14 @@ impl Run<'_> {
                 if row["active"]["digest"] == digest || row["scheduled"]["digest"] == digest {
                     return Some(());
                 }
-                match self.supers.all().get(at)?.admin().send(Method::POST, &route, body).await {
+                match self
+                    .supers
+                    .all()
+                    .get(at)?
+                    .admin()
+                    .send(Call::<_, Value>::unchecked(Method::POST, &route), body)
+                    .await
+                {
                     Ok(_) => return Some(()),
                     Err(failure) => last_error = failure.to_string(),
                 }

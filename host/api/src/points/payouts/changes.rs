@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use kernel::Digest;
 use kernel::model::points::{Payout, PayoutRow};
 use kernel::rules::points::payout::last_paid;
 use serde::{Deserialize, Serialize};
@@ -51,7 +52,8 @@ pub struct ClosePayoutBody {
     pub decimals: Option<u8>,
     /// The `preview_digest` of a dry run with the same terms. The request is refused with `changed` if it is outdated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub preview_digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub preview_digest: Option<Typed<Digest>>,
     /// Only return what would be paid now.
     #[serde(default)]
     pub dry_run: bool,

@@ -1,6 +1,8 @@
 //! The filters that a super applies to the pool.
 
-use api::checks::AddressFamily;
+use api::checks::{AddressFamily, PoolAnswer};
+use api::op;
+use api::operation::Read;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::client::query_parameters;
@@ -24,14 +26,14 @@ pub struct Selection {
 }
 
 impl Selection {
-    pub fn route(&self) -> String {
+    pub fn call(&self) -> Read<PoolAnswer> {
         let query = query_parameters(&[
             ("class", &self.class.map(|class| class.to_string())),
             ("label", &LabelFilter::parameter(&self.labels)),
             ("list", &self.list),
             ("family", &self.family.map(|family| family.name().into())),
         ]);
-        format!("/v1/pool{}", query.replacen('&', "?", 1))
+        op::Pool.with(&query)
     }
 
     /// The words that follow "member", such as ` of class 2 with country=DE`.

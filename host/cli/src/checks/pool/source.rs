@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::checks::{PoolState, PoolView};
+use api::op;
 use commands::client::deadline::while_progressing;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -19,7 +20,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::selection::Selection;
 use super::{STALE, STALE_HINT};
 
-const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
+/// The events after which something may have changed.
+const EVENT_KINDS: &str = "kinds=round,ban,change,owner,settings";
 /// Longest time between two reads. It limits the delay without a stream, or if a proxy buffers it.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time between two reads. A settlement can cause many events.
@@ -73,7 +75,7 @@ impl Source {
         let stale_etag = self.stale.get(&api.address());
         let etag = stale_etag.or(self.known.as_ref().map(|(_, etag)| etag)).map(String::as_str);
 
-        let Some((answer, etag)) = api.get_if_changed(&self.selection.route(), etag).await? else {
+        let Some((answer, etag)) = api.get_if_changed(&self.selection.call(), etag).await? else {
             if stale_etag.is_some() {
                 return Err(stale());
             }
@@ -111,7 +113,7 @@ impl Source {
             };
 
             retry.reset();
-            let subscribe = || (api.address(), LiveStream::new(vec![api.clone()], EVENTS.into()));
+            let subscribe = || (api.address(), LiveStream::new(vec![api.clone()], op::Events.with(EVENT_KINDS)));
             wait_for_updates(&mut stream.get_or_insert_with(subscribe).1).await;
         }
     }

@@ -11,6 +11,7 @@ use api::typed::Typed;
 use config::CommandLine;
 use kernel::NodeId;
 use kernel::model::checks::HostReason;
+use kernel::model::checks::Transport;
 use probe::Resolver;
 
 use super::format::Omission;
@@ -31,7 +32,7 @@ fn entry(number: u8, host: &str) -> PoolEntryView {
 }
 
 fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
-    let transport = Some("http".into());
+    let transport = Some(Transport::Http.into());
     PoolView {
         state,
         old: None,
@@ -119,7 +120,7 @@ fn a_mirror_list_has_the_name_and_path_of_each_member() {
         ("https", "https://[2001:db8::2]/ https://a.org:80/ https://a.org:80/pub/debian/"),
         ("udp", "udp://192.0.2.1:80 udp://192.0.2.4:80 udp://[2001:db8::2]:443 udp://a.org:80"),
     ] {
-        let pool = PoolView { transport: Some(transport.into()), ..view(PoolState::Current, &entries) };
+        let pool = PoolView { transport: Some(Typed::read(transport.into())), ..view(PoolState::Current, &entries) };
         let text = layout(FileFormat::Urls).render(&pool, &answers(), "", &Order::default()).text;
         assert_eq!(sorted(&text), expected);
         assert_eq!(text.contains("# m-4 is left out"), transport != "udp");
@@ -189,10 +190,10 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
     );
 
     assert_eq!(chosen.ignored_options(&pool), [""; 0]);
-    pool.transport = Some("udp".into());
+    pool.transport = Some(Transport::Udp.into());
     assert_eq!(chosen.ignored_options(&pool), ["--path", "--name"]);
     for (transport, members) in [("https", 1), ("tls", 1), ("udp", 4), ("unknown", 1)] {
-        pool.transport = Some(transport.into());
+        pool.transport = Some(Typed::read(transport.into()));
         assert_eq!(chosen.render(&pool, &answers(), "", &Order::default()).members, members, "{transport}");
     }
 }
@@ -368,6 +369,6 @@ fn the_list_says_when_it_is_empty_or_old() {
 fn the_super_gets_the_list_and_the_family() {
     let family = Some(AddressFamily::Ipv6);
     let selection = Selection { list: Some("security".into()), family, ..Selection::default() };
-    assert_eq!(selection.route(), "/v1/pool?list=security&family=ipv6");
+    assert_eq!(selection.call().route(), "/v1/pool?list=security&family=ipv6");
     assert_eq!(selection.text(), " from the list security with an IPv6 address");
 }

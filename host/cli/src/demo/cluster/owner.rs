@@ -83,12 +83,12 @@ impl Cluster {
         let node = node.to_string();
         let expires_ms = sequence + EXPIRES_MS;
         if owner_now.is_none() {
-            let payload = OwnerPayload { cluster, sequence, expires_ms, node, owner: owner.id().to_string() };
+            let payload = OwnerPayload { cluster, sequence, expires_ms, node: node.into(), owner: owner.id().into() };
             self.send_later(&payload, &[follower.key.clone().into(), owner.clone().into()]);
         } else if owner_now == Some(owner.id()) && !has_address {
             let node = Some(node);
             let address = Some(ADDRESS.into());
-            let payload = PayoutAddressPayload { cluster, sequence, expires_ms, node, address };
+            let payload = PayoutAddressPayload { cluster, sequence, expires_ms, node: node.map(Into::into), address };
             self.send_later(&payload, &[owner.clone().into()]);
         }
 
@@ -118,7 +118,7 @@ impl Cluster {
             cluster: cluster.to_string(),
             sequence: now_ms,
             expires_ms: now_ms + EXPIRES_MS,
-            node: Some(node.to_string()),
+            node: Some(node.into()),
             amount: match amount {
                 Amount::All => ClaimAmount::All(All::All),
                 Amount::Exactly(points) => ClaimAmount::Exactly(points),

@@ -2,6 +2,8 @@
 
 use api::members::NodeState;
 use api::members::explanation::Explanation;
+use api::op;
+use api::operation::Call;
 use kernel::model::members::Member;
 use kernel::model::policies::Slot;
 use kernel::{Digest, NodeId, State};
@@ -60,8 +62,8 @@ impl Cluster {
     pub async fn explain(&self, name: &str) -> Result<String, Failure> {
         self.group().ok_or_else(|| self.no_super_runs())?;
         let url = self.rest_url();
-        let route = format!("/v1/nodes/{}/explain?read=local", query_text(name));
-        let explanation: Explanation = ApiClient::url(&url)?.read(&route).await?;
+        let call = Call::by_text::<op::Explain>(&query_text(name)).with("read=local");
+        let explanation: Explanation = ApiClient::url(&url)?.read(call).await?;
 
         let mut lines = Vec::new();
         for paragraph in explanation.text.iter().filter(|paragraph| !paragraph.evidence) {

@@ -1,19 +1,19 @@
 //! `compensate --policy`: gives back the points that a reward policy has taken.
 
 use api::json::to_json;
+use api::op;
 use api::points::{Compensated, DeductionLine, Deductions};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::text::{Columns, field, note, pluralize, short};
-use http::Method;
 use kernel::base::limits::COMPENSATIONS;
 use kernel::rules::points::compensate::content_key;
 use kernel::{Compensation, Digest, IdPrefix, Points, RoundId};
 use serde_json::json;
 
-use super::{ROUTE, request_body};
+use super::request_body;
 use crate::options::start::Start;
 use crate::policies::find::find_policy;
 
@@ -83,7 +83,7 @@ impl Refund {
             let payments = part.iter().map(|line| payment(line, &reason)).collect::<Result<Vec<_>, _>>()?;
             let key = content_key(&payments);
 
-            let sent = api.send(Method::POST, ROUTE, &request_body(payments, &self.reason, Some(key))).await;
+            let sent = api.send(op::Compensate, &request_body(payments, &self.reason, Some(key))).await;
             if sent.is_err() && paid.lines > 0 {
                 note(&format!("note: {} points were given back; repeat the command for the rest", paid.points));
             }
@@ -128,7 +128,7 @@ async fn read_deductions(api: &ApiClient, policy: &str, first_round: Option<u64>
 
 async fn read_period(api: &ApiClient, policy: &str, first_round: Option<u64>) -> Result<Deductions, Failure> {
     let first_round = first_round.map(|round| format!("&first_round={round}")).unwrap_or_default();
-    api.read(&format!("/v1/deductions?policy={policy}{first_round}")).await
+    api.read(op::Deductions.with(&format!("policy={policy}{first_round}"))).await
 }
 
 fn payment(line: &DeductionLine, reason: &str) -> Result<Compensation, Failure> {

@@ -1,6 +1,7 @@
 //! `payout close`: shows what would be paid, asks, and closes the payout.
 
 use api::kinds::PayoutWarningCode;
+use api::op;
 use api::points::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView};
 use api::problem::{Code, Problem};
 use clap::{ArgGroup, Args};
@@ -11,13 +12,12 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, time_text};
 use commands::points::earnings::local_zone;
 use commands::text::{Columns, field, pairs, pluralize, sentence, time, write_note};
-use http::Method;
 use kernel::model::points::PayoutError;
 use kernel::model::points::amounts::MAX_DECIMALS;
 use serde_json::Value;
 
 use super::{
-    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, rows_text,
+    PREVIEW_ROWS, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, rows_text,
     terms_pairs, warnings_text,
 };
 
@@ -153,11 +153,11 @@ impl Close {
             all_rows: self.all_rows,
             reason: self.reason.clone().unwrap_or_default(),
         };
-        let mut answer = api.send(Method::POST, ROUTE, &body).await?;
+        let mut answer = api.send(op::ClosePayout, &body).await?;
         // The question comes before the preview, which can name earlier payouts.
         if !self.dry_run && lacks_after(&decode(&answer)?) {
             body.after = Some(self.ask_for_last_payout()?);
-            answer = api.send(Method::POST, ROUTE, &body).await?;
+            answer = api.send(op::ClosePayout, &body).await?;
         }
         let preview = decode::<PayoutAnswer>(&answer)?.preview;
 
@@ -181,8 +181,13 @@ impl Close {
         body.accept_warnings = preview.covering_rate.is_some();
         self.accept.confirm().ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
 
-        let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };
-        api.send(Method::POST, ROUTE, &body).await.map_err(|failure| {
+        let body = ClosePayoutBody {
+            dry_run: false,
+            all_rows: false,
+            preview_digest: preview.preview_digest.map(Into::into),
+            ..body
+        };
+        api.send(op::ClosePayout, &body).await.map_err(|failure| {
             let hint = Some("repeat this command, and check its new preview".into());
             if failure.has_code(Code::Changed) { Failure { hint, ..failure } } else { repeatable(failure) }
         })

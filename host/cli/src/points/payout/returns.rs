@@ -1,5 +1,6 @@
 //! `payout return`: moves the points of a payout back to the nodes that earned them.
 
+use api::op;
 use api::points::{ReturnAnswer, ReturnPayoutBody};
 use clap::Args;
 use commands::client::decode;
@@ -8,9 +9,8 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, sentence};
-use http::Method;
 
-use super::{PREVIEW_ROWS, ROUTE, first_rows_text, payout_name, points_to_nodes, repeatable, warnings_text};
+use super::{PREVIEW_ROWS, first_rows_text, payout_name, points_to_nodes, repeatable, warnings_text};
 
 /// Give the points of a payout back to their nodes, for a later payout
 ///
@@ -46,9 +46,9 @@ impl Return {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let output = self.connection.output;
-        let route = format!("{ROUTE}/{}/returns", self.name);
+        let call = op::ReturnPayout(self.name.clone());
         let body = ReturnPayoutBody { address: self.address, dry_run: true, reason: self.reason.unwrap_or_default() };
-        let mut answer = api.send(Method::POST, &route, &body).await?;
+        let mut answer = api.send(call.clone(), &body).await?;
 
         if !self.dry_run {
             let preview: ReturnAnswer = decode(&answer)?;
@@ -60,7 +60,7 @@ impl Return {
             }
 
             let body = ReturnPayoutBody { dry_run: false, ..body };
-            answer = api.send(Method::POST, &route, &body).await.map_err(repeatable)?;
+            answer = api.send(call, &body).await.map_err(repeatable)?;
         }
 
         output.show(&answer, answer_text)

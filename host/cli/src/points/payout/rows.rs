@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use api::op;
 use api::points::{PayoutPreview, PayoutRowView, PayoutView};
 use commands::client::pages::List;
 use commands::client::{ApiClient, decode};
@@ -10,8 +11,6 @@ use kernel::model::points::{PayoutAddress, PayoutRow};
 use kernel::rules::points::payout::rows_digest;
 use kernel::{Digest, Points};
 use serde_json::Value;
-
-use super::ROUTE;
 
 /// All rows of a payout, which match its digest.
 #[derive(Debug, PartialEq, Eq)]
@@ -23,7 +22,7 @@ pub struct Rows {
 
 /// A payout with its rows.
 pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Failure> {
-    let (rows, mut fields) = List::new(api, format!("{ROUTE}/{name}/rows"), "rows").read_all::<PayoutRowView>().await?;
+    let (rows, mut fields) = List::new(api, op::PayoutRows(name.into()), "rows").read_all::<PayoutRowView>().await?;
     let payout: PayoutView = decode(&fields.get_mut("payout").map(Value::take).unwrap_or_default())?;
 
     let is_partial = (rows.len() as u64) < payout.rows || rows.iter().any(|row| row.address == PayoutAddress::HIDDEN);
@@ -47,7 +46,7 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Fai
 
 /// The payouts before this one, oldest first.
 pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutView>, Failure> {
-    let (mut payouts, _) = List::new(api, ROUTE, "payouts").read_all::<PayoutView>().await?;
+    let (mut payouts, _) = List::new(api, op::Payouts, "payouts").read_all::<PayoutView>().await?;
     payouts.retain(|payout| payout.number < last.number);
 
     if payouts.iter().map(|payout| payout.number).eq(1..last.number) {

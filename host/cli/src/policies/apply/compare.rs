@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
+use api::op;
 use api::policies::{FailureView, PoliciesView, PolicyConcern, PolicyView};
 use api::typed::Typed;
 use commands::client::ApiClient;
@@ -105,7 +106,7 @@ struct Match<'a> {
 }
 
 pub async fn compare(api: &ApiClient, policies: Vec<FilePolicy>) -> Result<Vec<SlotPlan>, Failure> {
-    let cluster: PoliciesView = api.read("/v1/policies").await?;
+    let cluster: PoliciesView = api.read(op::Policies).await?;
     let mut plans = Vec::new();
     for policy in policies {
         plans.push(compare_slot(api, &cluster, policy).await?);

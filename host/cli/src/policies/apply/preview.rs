@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use api::json::to_json;
+use api::op;
 use api::policies::{DryRunView, ShadowView};
 use api::problem::Code;
 use commands::client::{ApiClient, decode};
@@ -50,8 +51,8 @@ pub async fn preview(
     let FilePolicy { slot, source, component } = policy;
     let _line = waiting_line(format!("previewing the {slot} policy"));
     let query = if Slot::OF_ROUNDS.contains(slot) { "dry_run" } else { "preview" };
-    let route = format!("/v1/policies/{slot}?{query}=true");
-    let sent = Box::pin(upload::send(api, &route, component, &source.config, publicity)).await;
+    let call = op::Stage(*slot).with(&format!("{query}=true"));
+    let sent = Box::pin(upload::send(api, &call, component, &source.config, publicity)).await;
     let answer = sent.map_err(|failure| in_section(failure, file, policy))?;
 
     let records = if *slot == Slot::Signing { try_on_records(api, policy).await? } else { None };

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api::op;
 use api::policies::{InputsView, RowAnswer};
 use api::problem::Code;
 use api::typed::Typed;
@@ -122,7 +123,7 @@ impl Capture {
 
         let mut cases = Vec::new();
         for round in self.round..self.round.saturating_add(self.rounds) {
-            match api.read(&format!("/v1/rounds/{round}/inputs?{query}")).await {
+            match api.read(op::Inputs(round).with(&query)).await {
                 Ok(view) => cases.push(CapturedCase::of(view)?),
                 Err(failure) if self.rounds > 1 && failure.has_code(Code::NotCalled) => {
                     note(&format!("skipping round {round}: {}", failure.message));

@@ -6,6 +6,7 @@
 //! After a rollback within one name, that is the config of the earlier version. The later config may have been the
 //! mistake, so the command only shows it.
 
+use api::op;
 use api::policies::{PoliciesView, PolicyView};
 use api::status::ReplacedPolicy;
 use commands::client::ApiClient;
@@ -45,7 +46,7 @@ struct KnownConfigs {
 
 /// The config with which the component's name was active last, or else the default config.
 pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result<String, Failure> {
-    let policies: PoliciesView = api.read("/v1/policies").await?;
+    let policies: PoliciesView = api.read(op::Policies).await?;
     let Switches { newest_first, is_cut } = read_switches(api, slot, |_| false).await?;
     let KnownConfigs { configs, is_complete } = KnownConfigs::of(&policies, slot, &newest_first)?;
 

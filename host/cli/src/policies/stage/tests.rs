@@ -1,5 +1,8 @@
 use api::kinds::ConcernKind;
 use api::policies::{COMPONENT_KEY, PolicyConcern, PolicyVerdict, PolicyView, RemovedView, ReplicaView};
+use api::typed::Typed;
+use kernel::model::policies::Slot;
+use kernel::rules::policies::IncomingMemory;
 
 use super::*;
 use crate::approvals::policy::tests::approvals;
@@ -9,7 +12,12 @@ fn whole_text(answer: &StagedView) -> String {
 }
 
 pub fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
-    ReplicaView { node: key.into(), name: name.map(Into::into), state: state.into(), why: why.map(Into::into) }
+    ReplicaView {
+        node: key.into(),
+        name: name.map(Into::into),
+        state: Typed::read(state.into()),
+        why: why.map(Into::into),
+    }
 }
 
 pub fn policy(digest: &str, state: &'static str) -> PolicyView {
@@ -19,13 +27,20 @@ pub fn policy(digest: &str, state: &'static str) -> PolicyView {
     ];
     let name = Some("strict".into());
     let version = Some("0.2.0".into());
-    PolicyView { digest: digest.into(), name, version, state: state.into(), replicas, ..PolicyView::default() }
+    PolicyView {
+        digest: digest.into(),
+        name,
+        version,
+        state: Typed::read(state.into()),
+        replicas,
+        ..PolicyView::default()
+    }
 }
 
 #[test]
 fn staging_offers_one_next_step() {
     for slot in ["reward", "ban", "signing", "check"] {
-        let text = whole_text(&StagedView { slot: slot.into(), ..StagedView::default() });
+        let text = whole_text(&StagedView { slot: Typed::read(slot.into()), ..StagedView::default() });
         assert_eq!(text.matches("pingward ").count(), 1, "{text}");
         assert!(text.contains("next: pingward policy activate"), "{text}");
     }
@@ -42,13 +57,14 @@ fn a_difference_is_shown_with_its_short_text() {
 fn only_a_policy_with_memory_mentions_it() {
     assert!(!whole_text(&StagedView::default()).contains("memory"));
     let handover = Some(HandoverView { summary: Some("its memory starts empty".into()), ..HandoverView::default() });
-    let with_memory = StagedView { incoming_memory: Some("empty".into()), handover, ..StagedView::default() };
+    let with_memory =
+        StagedView { incoming_memory: Some(IncomingMemory::Empty.into()), handover, ..StagedView::default() };
     assert!(whole_text(&with_memory).contains("if it is activated now, its memory starts empty"));
 }
 
 #[test]
 fn staging_shows_which_candidate_was_removed() {
-    let mut answer = StagedView { slot: "ban".into(), ..StagedView::default() };
+    let mut answer = StagedView { slot: Slot::Ban.into(), ..StagedView::default() };
     assert!(!staged_text(&answer).contains("removed"));
     answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
     let text = staged_text(&answer);
@@ -59,7 +75,7 @@ fn staging_shows_which_candidate_was_removed() {
 fn staging_tells_concerns_from_warnings() {
     let concerns =
         vec![PolicyConcern::new(ConcernKind::Faults, "it fails"), PolicyConcern::new(ConcernKind::Other, "a fee")];
-    let answer = StagedView { slot: "ban".into(), verdict: PolicyVerdict { concerns }, ..StagedView::default() };
+    let answer = StagedView { slot: Slot::Ban.into(), verdict: PolicyVerdict { concerns }, ..StagedView::default() };
     assert!(staged_text(&answer).contains("\nconcern: it fails\nwarning: a fee\n"));
 }
 
@@ -82,7 +98,12 @@ fn a_dry_run_says_if_the_active_policy_has_decided_few_rounds() {
 #[test]
 fn staging_names_the_approvers_and_their_command() {
     let text = |approvals| {
-        whole_text(&StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() })
+        whole_text(&StagedView {
+            slot: Slot::Ban.into(),
+            digest: "sha256:bb".into(),
+            approvals,
+            ..StagedView::default()
+        })
     };
     let command = "approvers run: pingward policy approve ban sha256:bb --key FILE\n";
     assert!(text(approvals(1)).contains("by alice; missing: bob, carol\n") && text(approvals(1)).contains(command));

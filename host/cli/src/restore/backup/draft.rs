@@ -3,6 +3,7 @@
 use std::io;
 use std::io::{BufReader, Write as _};
 
+use api::operation::Read;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::files::{Destination, Writer};
@@ -20,7 +21,7 @@ use super::records::{RecordCopy, SavedRecords};
 
 pub(super) struct Job<'a> {
     pub api: &'a ApiClient,
-    pub route: &'a str,
+    pub call: Read<Vec<u8>>,
     pub destination: &'a Destination,
     pub disk: &'a Disk,
     pub has_records: bool,
@@ -113,7 +114,7 @@ impl<'a> Job<'a> {
             has_space = has_space && self.disk.take(Part::State, piece.len()) && fits(writer.write(piece), writer)?;
             to_reader.write_all(piece).map_err(failed)
         };
-        let bytes = self.api.download(self.route, &mut take_piece).await?;
+        let bytes = self.api.download(self.call.clone(), &mut take_piece).await?;
         has_space = has_space && fits(writer.sync(), writer)?;
         drop(to_reader);
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use api::directory::Directory;
 use api::json::to_json;
+use api::op;
 use api::records::{RecordRange, ValidatorsView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -271,7 +272,7 @@ async fn given_up_since(api: &ApiClient, missing: &RecordSet) -> Result<RecordSe
         return Ok(RecordSet::default());
     }
 
-    let validators: ValidatorsView = api.read("/v1/validators").await?;
+    let validators: ValidatorsView = api.read(op::Validators).await?;
     let ranges = validators.copies.map(|copies| copies.given_up_ranges).unwrap_or_default();
     Ok(RecordRange::to_set(&ranges).intersection(missing))
 }

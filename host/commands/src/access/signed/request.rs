@@ -7,6 +7,7 @@ use std::path::Path;
 use api::approvals::SetApprovers;
 use api::envelope::{Envelope, EnvelopeSignature};
 use api::json::to_json;
+use api::op;
 use api::payload::{Payload, PayloadKind};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -219,15 +220,13 @@ impl Request {
     ) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
             self.check_complete()?;
-            let method = self.kind.method.clone();
-            let route = self.kind.path;
             let envelope = self.envelope();
             match reason {
-                Some(reason) if self.needs_admin() => api.send(method, route, &SetApprovers { envelope, reason }).await,
-                _ if may_repeat && !self.needs_admin() => {
-                    api.send_without_key(method, route, &to_json(&envelope)).await
+                Some(reason) if self.needs_admin() => {
+                    api.send(op::SetApprovers, &SetApprovers { envelope, reason }).await
                 }
-                _ => api.send(method, route, &envelope).await,
+                _ if may_repeat && !self.needs_admin() => api.send_without_key(&self.kind.call(), &envelope).await,
+                _ => api.send(self.kind.call(), &envelope).await,
             }
         })
     }

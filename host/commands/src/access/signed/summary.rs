@@ -9,7 +9,9 @@ use api::payload::{
     MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload,
     TransferPayload,
 };
+use api::typed::Typed;
 use kernel::Digest;
+use kernel::NodeId;
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
     MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RECORD_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
@@ -40,8 +42,8 @@ fn parse<P: DeserializeOwned>(payload: &[u8]) -> Result<P, String> {
     config::json_input::parse_object(payload).map_err(|error| error.to_string())
 }
 
-fn node_row(node: Option<String>) -> (&'static str, String) {
-    ("node", node.unwrap_or_else(|| "the node whose key signs".into()))
+fn node_row(node: Option<Typed<NodeId>>) -> (&'static str, String) {
+    ("node", node.map_or_else(|| "the node whose key signs".into(), String::from))
 }
 
 /// What needs approvals under a list with this `require`.
@@ -59,8 +61,10 @@ impl Summary {
                     ClaimAmount::Exactly(points) => pluralize(&points, "earned point", "earned points"),
                     ClaimAmount::All(_) => "all earned points".into(),
                 };
-                let rows =
-                    vec![node_row(node), ("to wallet", to.unwrap_or_else(|| "that of the key that signs".into()))];
+                let rows = vec![
+                    node_row(node),
+                    ("to wallet", to.map_or_else(|| "that of the key that signs".into(), String::from)),
+                ];
                 Self::new(
                     format!("Claim {amount} of a node; no payout covers a wallet"),
                     rows,
@@ -73,7 +77,7 @@ impl Summary {
                 let TransferPayload { cluster, sequence, expires_ms, to, amount } = parse(payload)?;
                 let amount = pluralize(&amount, "point", "points");
                 let title = format!("Pay {amount} from the wallet of the key that signs");
-                Self::new(title, vec![("to wallet", to)], cluster, Some(sequence), expires_ms)
+                Self::new(title, vec![("to wallet", to.into())], cluster, Some(sequence), expires_ms)
             }
             MAINTENANCE_TYPE => {
                 let MaintenancePayload { cluster, sequence, expires_ms, node, start_ms, end_ms, duration_ms } =
@@ -110,13 +114,25 @@ impl Summary {
             OWNER_TYPE => {
                 let OwnerPayload { cluster, sequence, expires_ms, node, owner } = parse(payload)?;
                 let title = "Give a node to a new owner, who alone can then claim its points and retire it";
-                Self::new(title, vec![("node", node), ("new owner", owner)], cluster, Some(sequence), expires_ms)
+                Self::new(
+                    title,
+                    vec![("node", node.into()), ("new owner", owner.into())],
+                    cluster,
+                    Some(sequence),
+                    expires_ms,
+                )
             }
             KEY_REPLACEMENT_TYPE => {
                 let KeyReplacementPayload { cluster, sequence, expires_ms, node, new_key } = parse(payload)?;
                 let title =
                     "Replace the key of a node; the new key gets its wallet, and the old one is refused permanently";
-                Self::new(title, vec![("node", node), ("new key", new_key)], cluster, Some(sequence), expires_ms)
+                Self::new(
+                    title,
+                    vec![("node", node.into()), ("new key", new_key.into())],
+                    cluster,
+                    Some(sequence),
+                    expires_ms,
+                )
             }
             PAYOUT_ADDRESS_TYPE => {
                 let PayoutAddressPayload { cluster, sequence, expires_ms, node, address } = parse(payload)?;
@@ -134,7 +150,7 @@ impl Summary {
             APPROVAL_TYPE => {
                 let ApprovalPayload { cluster, expires_ms, slot, policy } = parse(payload)?;
                 let title = "Approve a policy: its component with its config";
-                Self::new(title, vec![("slot", slot), ("policy", policy)], cluster, None, expires_ms)
+                Self::new(title, vec![("slot", slot.into()), ("policy", policy.into())], cluster, None, expires_ms)
             }
             CHANGE_APPROVAL_TYPE => {
                 let ChangeApprovalPayload { cluster, expires_ms, request, change } = parse(payload)?;

@@ -2,6 +2,7 @@ use api::payload::{ApprovalPayload, ClaimAmount, ClaimPayload, OwnerPayload, Pay
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use kernel::base::envelope::{CLAIM_TYPE, OWNER_TYPE};
+use kernel::model::policies::Slot;
 use kernel::{Command, Genesis};
 use serde_json::json;
 
@@ -29,14 +30,21 @@ fn claim(expires_ms: u64) -> ClaimPayload {
     let cluster = signing().cluster.to_string();
     let node = key(1).id().to_string();
     let to = key(3).id().to_string();
-    ClaimPayload { cluster, sequence: 7, expires_ms, node: Some(node), amount: ClaimAmount::Exactly(50), to: Some(to) }
+    ClaimPayload {
+        cluster,
+        sequence: 7,
+        expires_ms,
+        node: Some(node.into()),
+        amount: ClaimAmount::Exactly(50),
+        to: Some(to.into()),
+    }
 }
 
 fn approval(expires_ms: u64) -> ApprovalPayload {
     ApprovalPayload {
         cluster: signing().cluster.to_string(),
         expires_ms,
-        slot: "ban".into(),
+        slot: Slot::Ban.into(),
         policy: "sha256:0".into(),
     }
 }
@@ -53,8 +61,8 @@ fn a_request_is_prepared_with_a_public_key_and_signed_elsewhere() {
         cluster: signing().cluster.to_string(),
         sequence: 7,
         expires_ms,
-        node: node.id().to_string(),
-        owner: owner.id().to_string(),
+        node: node.id().into(),
+        owner: owner.id().into(),
     };
 
     let signers = [node.clone().into(), Signer::Public(owner.id())];

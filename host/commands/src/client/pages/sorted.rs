@@ -4,6 +4,8 @@
 //! of that position, and rows that were read behind it. Keys do not move, so the rows are read by key and sorted here.
 
 use api::members::NodeView;
+use api::op;
+use api::operation::Operation as _;
 use api::points::RewardView;
 use api::problem::Problem;
 use api::sorting::{NodeField, RewardField, SortValue, compare, parse_sort};
@@ -57,11 +59,11 @@ impl List<'_> {
         let unknown = |problem: Problem| Failure::new(problem.detail, "use the same release as the node that you ask");
 
         let (field, is_descending) = match self.path.as_str() {
-            "/v1/nodes" => {
+            op::Nodes::PATH => {
                 let (field, is_descending) = parse_sort(sort, &NodeField::ALL).map_err(unknown)?;
                 (Field::Node(field), is_descending)
             }
-            "/v1/rewards" => {
+            op::Rewards::PATH => {
                 let (field, is_descending) = parse_sort(sort, &RewardField::ALL).map_err(unknown)?;
                 (Field::Reward(field), is_descending)
             }

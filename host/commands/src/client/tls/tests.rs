@@ -69,7 +69,7 @@ async fn get_over_tls(
     let tls = Tls::trusting(authorities::read_file(&file).unwrap()).unwrap();
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
 
-    let (request, answer) = tokio::join!(server, api.get("/v1/status"));
+    let (request, answer) = tokio::join!(server, api.get_route("/v1/status"));
     let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
     assert_eq!(api.tls.config.lock().is_none(), is_untrusted, "only then are the authorities read again");
     (answer, request)
@@ -88,7 +88,7 @@ async fn the_port_of_the_own_node_may_have_any_certificate() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::own_tls_port(listener.local_addr().unwrap()).unwrap();
     let (certificate, issuer) = (valid_for("ward.example"), authority("unknown"));
-    let (_, answer) = tokio::join!(serve(listener, &certificate, &issuer), api.get("/v1/status"));
+    let (_, answer) = tokio::join!(serve(listener, &certificate, &issuer), api.get_route("/v1/status"));
     assert_eq!(answer.unwrap(), json!({ "round": 12 }));
     assert!(api.tls.proxy().is_none());
 }
@@ -147,7 +147,7 @@ async fn a_server_without_tls_is_recognised() {
     found.certs.push(authority.der().clone());
     let api = ApiClient { tls: Tls::trusting(found).unwrap(), ..ApiClient::url(&url).unwrap() };
 
-    let ((), answer) = tokio::join!(server, api.get("/v1/status"));
+    let ((), answer) = tokio::join!(server, api.get_route("/v1/status"));
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "127.0.0.1 does not answer with TLS on this port");
     assert!(failure.hint.unwrap().contains("http://"));

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use api::op;
 use api::problem::Code;
-use api::status::Status;
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -50,7 +50,7 @@ fn own_follower(node: NodeId, source: &ReadOptions) -> Option<(Config, NodeKey)>
 /// A running follower knows its last refusal, whatever the reason.
 async fn ask_follower(config: &Config, node: NodeId) -> Option<Explanation> {
     let api = local_api(config).ok()?;
-    let status = timeout(ANSWER_TIMEOUT, api.read::<Status>("/v1/status")).await.ok()?.ok()?;
+    let status = timeout(ANSWER_TIMEOUT, api.read(op::Status)).await.ok()?.ok()?;
     // Another node may answer on its port.
     let refused = status.own.filter(|_| status.node == node)?.refused?;
     Some(Explanation { what: refused.detail, remedy: refused.hint.into() })

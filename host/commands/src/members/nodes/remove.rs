@@ -1,10 +1,10 @@
 //! `pingward nodes remove`: removes nodes that have left.
 
+use api::change::Changed;
 use api::change::Reason;
-use api::members::{NodeDetail, RemoveAbsentBody, Removed};
+use api::members::{RemoveAbsentBody, Removed};
+use api::op;
 use clap::Args;
-use http::Method;
-use serde::de::IgnoredAny;
 
 use crate::client::decode;
 use crate::failure::Failure;
@@ -53,17 +53,17 @@ pub struct RemoveNodes {
 impl RemoveNodes {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
-        let query = if self.to_wallets { "?to_wallets=true" } else { "" };
+        let query = if self.to_wallets { "to_wallets=true" } else { "" };
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
-            let earned = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok().and_then(|it| it.earned);
+            let earned = api.read(op::Node(node)).await.ok().and_then(|it| it.earned);
             let name = resolve::label(&api, node).await;
             self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}", self.points_text(earned)))?;
 
-            let route = format!("/v1/nodes/{node}{query}");
+            let call = op::RemoveNode(node).with(query);
             let body = Reason { reason: self.reason };
-            let message = |_: &IgnoredAny| format!("removed {node}");
-            return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
+            let message = |_: &Changed| format!("removed {node}");
+            return self.connection.send_change(&api, call, &body, message).await;
         }
 
         let absent_days =
@@ -71,17 +71,15 @@ impl RemoveNodes {
         let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason.clone() };
         if !self.dry_run {
             let dry_run = RemoveAbsentBody { dry_run: true, ..body.clone() };
-            let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &dry_run).await?)?;
+            let found: Removed = decode(&api.send(op::RemoveAbsent, &dry_run).await?)?;
             let days = pluralize(&absent_days, "day", "days");
             let points = self.points_text(found.remaining_points);
             self.confirm
                 .ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone.{points}"))?;
         }
 
-        let route = format!("/v1/nodes/remove{query}");
-        self.connection
-            .send_change(&api, (Method::POST, &route), &body, |answer| removal_text(answer, self.dry_run))
-            .await
+        let call = op::RemoveAbsent.with(query);
+        self.connection.send_change(&api, call, &body, |answer| removal_text(answer, self.dry_run)).await
     }
 
     fn points_text(&self, earned: Option<i64>) -> String {

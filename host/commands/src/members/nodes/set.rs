@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use api::change::{Changed, Reason};
 use api::checks::EndpointBody;
 use api::members::{ClassBody, LabelsBody};
+use api::op;
 use clap::{ArgGroup, Args};
-use http::Method;
 use kernel::NodeId;
 use kernel::base::plain;
 use kernel::model::checks::{Endpoint, ServiceError};
@@ -145,12 +145,11 @@ impl SetNode {
         let api = connection.operator_api()?;
         let node = resolve::node(&api, &node).await?;
         if !labels.is_empty() {
-            let route = format!("/v1/nodes/{node}/labels");
+            let call = op::SetLabels(node);
             let message = |answer: &Changed| labels_message(node, answer);
-            return connection.send_change(&api, (Method::PUT, &route), &LabelsBody { labels, reason }, message).await;
+            return connection.send_change(&api, call, &LabelsBody { labels, reason }, message).await;
         }
 
-        let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });
         let (sent, done) = match (endpoint, class) {
             (Some(Approval::Of(endpoint)), _) => {
                 let body = EndpointBody {
@@ -159,13 +158,13 @@ impl SetNode {
                     declare_public: publicity.declare_public,
                     reason,
                 };
-                (api.send(Method::PUT, &route, &body), format!("has the endpoint {endpoint}"))
+                (api.send(op::ApproveEndpoint(node), &body), format!("has the endpoint {endpoint}"))
             }
             (Some(Approval::Withdrawn), _) => {
-                (api.send(Method::DELETE, &route, &Reason { reason }), "has no approved endpoint".into())
+                (api.send(op::WithdrawEndpoint(node), &Reason { reason }), "has no approved endpoint".into())
             }
             (None, Some(class)) => {
-                (api.send(Method::PUT, &route, &ClassBody { class, reason }), format!("has class {class}"))
+                (api.send(op::SetClass(node), &ClassBody { class, reason }), format!("has class {class}"))
             }
             (None, None) => return Err(Failure::usage("nothing to set", "add --class, --label or --endpoint")),
         };

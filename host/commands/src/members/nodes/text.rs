@@ -257,6 +257,8 @@ fn rare_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
 mod tests {
     use api::members::explanation::RoundExcuse;
     use api::members::{BanNow, Cause, CauseKind, ListMembership, StateView};
+    use config::Role;
+    use kernel::model::rounds::ExcuseKind;
 
     use super::*;
     use crate::client::decode;
@@ -279,8 +281,8 @@ mod tests {
         NodeView {
             node: KEY.into(),
             name: Some("follower-1".into()),
-            role: "follower".into(),
-            standing: Some("good".into()),
+            role: Role::Follower.into(),
+            standing: Some(Standing::Good.into()),
             ..NodeView::default()
         }
     }
@@ -292,7 +294,7 @@ mod tests {
             NodeView {
                 node: "1073a03e".into(),
                 name: Some("super-1".into()),
-                role: "super".into(),
+                role: Role::Super.into(),
                 ..NodeView::default()
             },
             NodeView { state: dead, banned: true, points: Some(40), ..follower() },
@@ -347,7 +349,7 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
         let node = NodeView {
             state: StateView { state_since_ms: Some(1_000), ..in_state(NodeState::Doubtful) },
             excuse: Some(RoundExcuse {
-                kind: "reconnecting".into(),
+                kind: ExcuseKind::Reconnecting.into(),
                 reason: "".into(),
                 end: "".into(),
                 until_round: Some(9),
@@ -390,7 +392,7 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
 
     #[test]
     fn the_table_does_not_call_a_node_banned_after_the_end_of_its_ban() {
-        let node = NodeView { standing: Some("banned".into()), ban_ended: true, ..follower() };
+        let node = NodeView { standing: Some(Standing::Banned.into()), ban_ended: true, ..follower() };
         let table = sorted_nodes_text(&[node], None, Some("standing"));
         assert!(table.contains("ban ended") && !table.contains("banned"), "{table}");
     }
@@ -408,7 +410,7 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
                     state_cause: Some("failed its check: answered 404".into()),
                     ..in_state(NodeState::Banned)
                 },
-                standing: Some("banned".into()),
+                standing: Some(Standing::Banned.into()),
                 version,
                 software,
                 reliability,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::op;
 use api::points::{Earnings, EarningsPeriod, Payment};
 use api::text::by_name;
 use kernel::base::text::trim_copied;
@@ -31,7 +32,7 @@ async fn read_once(api: &ApiClient, selections: &[String], query: &str) -> Resul
     let mut answers = Vec::new();
     let mut seen = BTreeSet::new();
     for selection in selections {
-        let answer: Earnings = api.read(&format!("/v1/earnings?{selection}{query}")).await?;
+        let answer: Earnings = api.read(op::Earnings.with(&format!("{selection}{query}"))).await?;
         let unseen: Vec<String> =
             answer.nodes.iter().map(|node| node.node.to_string()).filter(|key| seen.insert(key.clone())).collect();
 
@@ -40,7 +41,7 @@ async fn read_once(api: &ApiClient, selections: &[String], query: &str) -> Resul
         if unseen.len() == answer.nodes.len() {
             answers.push(answer);
         } else if !unseen.is_empty() {
-            answers.push(api.read(&format!("/v1/earnings?keys={}{query}", unseen.join(","))).await?);
+            answers.push(api.read(op::Earnings.with(&format!("keys={}{query}", unseen.join(",")))).await?);
         }
     }
 

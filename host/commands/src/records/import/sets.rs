@@ -4,8 +4,9 @@ use std::path::Path;
 
 use api::directory::{ImportedSets, SetChange, SetChangeKind, SetConflict};
 use api::envelope::Envelope;
+use api::op;
+use api::operation::Call;
 use api::problem::Code;
-use http::Method;
 use serde_json::Value;
 
 use crate::client::{ApiClient, decode, printable};
@@ -15,7 +16,6 @@ use crate::options::connection::ConnectionOptions;
 use crate::records::saved::keys::read_signed_keys;
 use crate::text::{note, pluralize};
 
-const ROUTE: &str = "/v1/records/earlier-sets";
 const QUESTION: &str = "Do the keys of the file count for these sets? Proofs by the cluster's keys then become invalid. \
     Otherwise the cluster's keys count, and proofs by those of the file stay invalid.";
 
@@ -27,7 +27,7 @@ pub(super) async fn vouch_for_keys(
 ) -> Result<(), Failure> {
     let envelope = read_signed_keys(keys)?;
     let api = connection.operator_api()?;
-    let answer = send_to_super(&api, ROUTE, &envelope).await?;
+    let answer = send_to_super(&api, op::ImportSets, &envelope).await?;
     let imported: ImportedSets = decode(&answer)?;
     if imported.conflicts.is_empty() {
         return connection.output.show(&answer, result_text);
@@ -36,7 +36,7 @@ pub(super) async fn vouch_for_keys(
     confirm.preview(connection.output, &(result_text(&imported) + &conflicts_text(&imported.conflicts)))?;
     match confirm.ask(QUESTION) {
         Ok(()) => {
-            let answer = send_to_super(&api, &format!("{ROUTE}?replace_keys=true"), &envelope).await?;
+            let answer = send_to_super(&api, op::ImportSets.with("replace_keys=true"), &envelope).await?;
             connection.output.show(&answer, |replaced: &ImportedSets| changes_text(&replaced.sets))
         }
         // In a terminal, "no" is the choice of the cluster's keys.
@@ -45,8 +45,12 @@ pub(super) async fn vouch_for_keys(
     }
 }
 
-async fn send_to_super(api: &ApiClient, route: &str, envelope: &Envelope) -> Result<Value, Failure> {
-    match api.send(Method::POST, route, envelope).await {
+async fn send_to_super(
+    api: &ApiClient,
+    call: impl Into<Call<Envelope, ImportedSets>>,
+    envelope: &Envelope,
+) -> Result<Value, Failure> {
+    match api.send(call, envelope).await {
         // Only supers have this route. Other nodes take its name for a digest.
         Err(failure) if failure.has_code(Code::WrongMethod) => {
             let hint = "name the export as FILE, or select a super";

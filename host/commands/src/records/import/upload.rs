@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::op;
 use api::problem::Code;
 use api::records::{ImportRefusal, ImportedRecords};
 use kernel::model::records::{RecordSet, SealedBatch};
@@ -75,7 +76,7 @@ impl<'a> Upload<'a> {
         self.bytes = 0;
         let Some(set) = batches.first().map(set_of) else { return Ok(()) };
 
-        match self.api.post_bytes("/v1/records/import", write_import(&batches)).await {
+        match self.api.send_bytes(op::ImportRecords, write_import(&batches), None).await {
             Ok(answer) => self.count(set, records, &decode(&answer)?),
             Err(failure) if failure.has_code(Code::NotImported) => match failure.fact("result") {
                 Some(result) => self.count(set, records, &decode(result)?),

@@ -152,7 +152,7 @@ fn receipt_as_record(receipt: Submitted) -> Result<RecordView, String> {
         digest,
         author,
         sequence,
-        state: state.into_owned(),
+        state,
         batch: None,
         unsealed_reason: None,
         ordered_ms,

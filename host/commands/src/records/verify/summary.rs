@@ -2,9 +2,10 @@
 
 use api::directory::Directory;
 use api::json::to_json;
+use api::kinds::RecordState;
 use api::records::{RecordRange, RecordView};
 use kernel::Genesis;
-use kernel::model::records::{RecordSet, SetId, Verdict};
+use kernel::model::records::{RecordSet, SetId};
 use serde_json::Value;
 
 use super::authors::{AuthorCounts, proven_author};
@@ -78,7 +79,7 @@ impl<'a> Summary<'a> {
     pub(super) fn add(&mut self, saved: SavedRecord, facts: ProvenFacts) {
         self.count += 1;
         self.reliance.add(SetId { genesis: facts.genesis, version: facts.set_version });
-        if saved.record.state != Verdict::Signed.name() {
+        if saved.record.state != RecordState::Signed {
             self.refused += 1;
             self.refusal = reason_of(saved.record.certificate.as_ref()).into();
         }

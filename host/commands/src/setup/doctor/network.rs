@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use api::checks::ServiceView;
-use api::directory::{Directory, ValidatorEntry};
+use api::directory::ValidatorEntry;
 use api::members::{NodeState, StateView};
+use api::op;
 use api::policies::{PoliciesView, PreviousPolicy};
 use api::problem::Code;
 use api::rounds::HistoryReach;
@@ -117,13 +118,13 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
 
 /// `None` if the node does not run. Another node may answer on its port.
 async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
-    if let Err(failure) = own_port(config).ok()?.download("/startupz", &mut |_| Ok(())).await
+    if let Err(failure) = own_port(config).ok()?.download(op::Startupz, &mut |_| Ok(())).await
         && failure.has_code(Code::NotReady)
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
     }
 
-    let status: Status = match decode(&api.get("/v1/status").await.ok()?) {
+    let status: Status = match decode(&api.get(op::Status).await.ok()?) {
         Ok(status) => status,
         Err(failure) => return Some(vec![Finding::problem("node", failure.message, failure.hint.unwrap_or_default())]),
     };
@@ -133,7 +134,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
 
     // A super's refusal of a validator names the cure.
     let refusal = status.validator.as_ref().and_then(|validator| validator.refused.as_deref());
-    let mut findings = vec![match (api.get("/readyz").await, refusal) {
+    let mut findings = vec![match (api.get(op::Readyz).await, refusal) {
         (Ok(_), _) => Finding::ok("node", "it is running and ready"),
         (Err(_), Some(refusal)) => {
             Finding::problem("node", "it is not ready: a super refuses it", plain::line(refusal))
@@ -182,7 +183,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }
 
     if status.group.is_some() {
-        match api.read::<Directory>("/v1/validators/keys").await {
+        match api.read(op::ValidatorKeys).await {
             Ok(directory) => findings.extend(sets::check(&directory)),
             Err(failure) => {
                 let detail = format!("cannot check the earlier sets of validators: {}", failure.message);
@@ -236,10 +237,10 @@ async fn check_rules(
     findings: &mut Vec<Finding>,
 ) -> Result<(), Failure> {
     // Other reads would wait for a leader, and look like a node that hangs.
-    let policies = api.read("/v1/policies?read=local").await?;
+    let policies = api.read(op::Policies.with("read=local")).await?;
     findings.extend(earlier_failures(&policies, alerts));
 
-    let settings = api.read("/v1/settings?read=local").await?;
+    let settings = api.read(op::Settings.with("read=local")).await?;
     findings.extend(differences::check(config, &settings, &policies));
     Ok(())
 }
@@ -282,8 +283,8 @@ fn assess_member(own: &OwnStatus) -> Option<Finding> {
 }
 
 async fn current_supers(api: &ApiClient) -> Option<Vec<PeerAddress>> {
-    api.download("/startupz", &mut |_| Ok(())).await.ok()?;
-    Some(api.read::<Directory>("/v1/validators/keys").await.ok()?.super_addresses())
+    api.download(op::Startupz, &mut |_| Ok(())).await.ok()?;
+    Some(api.read(op::ValidatorKeys).await.ok()?.super_addresses())
 }
 
 async fn listen(key: &str, address: SocketAddr, findings: &mut Vec<Finding>) -> Option<TcpListener> {
@@ -506,7 +507,8 @@ mod tests {
 
     #[test]
     fn a_fault_that_will_repeat_is_reported_after_its_alert_has_ended() {
-        let failure = |kind: &'static str| FailureView { kind: Some(kind.into()), ..FailureView::default() };
+        let failure =
+            |kind: &'static str| FailureView { kind: Some(Typed::read(kind.into())), ..FailureView::default() };
         let mut policies = PoliciesView::default();
         policies.slots.reward.failures =
             vec![failure("deadline"), FailureView { message: Some("too many".into()), ..failure("points") }];
@@ -579,7 +581,7 @@ mod tests {
     #[test]
     fn a_suspended_member_is_a_problem_with_its_reason() {
         let own = |standing: &'static str| OwnStatus {
-            standing: Some(standing.into()),
+            standing: Some(Typed::read(standing.into())),
             reason: Some("far behind".into()),
             ..OwnStatus::default()
         };

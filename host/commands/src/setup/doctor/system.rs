@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use api::op;
 use config::{Config, Role, Storage};
 use kernel::rules::records::budget::WRITE_BYTES;
 use local::disk_space::{self, Space};
@@ -60,7 +61,7 @@ async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
         metrics.extend_from_slice(chunk);
         Ok(())
     };
-    tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
+    tokio::time::timeout(ANSWER_TIMEOUT, api.download(op::Metrics, &mut collect)).await.ok()?.ok()?;
 
     String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
 }

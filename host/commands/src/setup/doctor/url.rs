@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::op;
 use api::status::GroupStatus;
 use tokio::time::timeout;
 
@@ -26,7 +27,7 @@ pub(super) fn check_own(status: &GroupStatus) -> Finding {
 pub(super) async fn check_supers(urls: &[String]) -> Finding {
     let mut first_failure = None;
     for url in urls {
-        let request = async { ApiClient::url(url)?.download("/livez", &mut |_| Ok(())).await };
+        let request = async { ApiClient::url(url)?.download(op::Livez, &mut |_| Ok(())).await };
         let why = match timeout(ANSWER_TIMEOUT, request).await {
             Ok(Ok(_)) => return Finding::ok("url", format!("a super's API and console answer at {url}")),
             Ok(Err(failure)) if failure.fact("cause").is_some_and(|cause| cause == "proxy_password") => {

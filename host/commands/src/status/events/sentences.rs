@@ -8,6 +8,7 @@ use api::kinds::{LAGGED, OwnerEventKind, RecordEventKind};
 use api::members::{NodeState, OwnerEvent};
 use api::rounds::RoundSummary;
 use api::standing::MoveView;
+use api::status::ChangeKind;
 use api::status::ChangeView;
 use kernel::PolicyEventKind;
 use serde_json::Value;
@@ -101,7 +102,8 @@ fn points(count: i64) -> String {
 pub fn change_text(change: &ChangeView) -> String {
     let text = &change.text;
     // The text of a setting is its difference already.
-    let further = change.diff.iter().filter(|_| change.kind != "setting").map(|difference| difference.text.as_str());
+    let further =
+        change.diff.iter().filter(|_| change.kind != ChangeKind::Setting).map(|difference| difference.text.as_str());
     let parts: Vec<&str> = std::iter::once(text.as_str()).chain(further).collect();
     let reason = change.reason.as_ref().map(|reason| format!("; reason: {reason}")).unwrap_or_default();
     parts.join("; ") + &reason

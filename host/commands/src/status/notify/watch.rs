@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use api::events::{EventKind, WarningEvent};
 use api::members::{NodeDetail, OwnerEvent};
+use api::op;
 use api::problem::Code;
 use api::standing::MoveView;
 use api::status::Status;
@@ -39,7 +40,8 @@ use crate::options::resolve;
 use crate::stream::{LiveStream, Update};
 use crate::text::{format_utc, print};
 
-const EVENTS: &str = "/v1/events?kinds=standing,warning,owner,round";
+/// The events after which something may have changed.
+const EVENT_KINDS: &str = "kinds=standing,warning,owner,round";
 /// Shortest and longest time between two readings of all nodes, and between two attempts to connect.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
@@ -174,7 +176,7 @@ async fn find_follower(api: &ApiClient, name: &str) -> Result<NodeId, Failure> {
 
 /// `None` if the cluster does not know the node.
 async fn read_detail(api: &ApiClient, node: NodeId) -> Result<Option<NodeDetail>, Failure> {
-    match api.read(&format!("/v1/nodes/{node}")).await {
+    match api.read(op::Node(node)).await {
         Err(failure) if failure.has_code(Code::UnknownNode) => Ok(None),
         answer => answer.map(Some),
     }
@@ -246,17 +248,17 @@ impl Watcher {
 
     /// Follows one super until a read fails.
     async fn follow(&mut self, api: &ApiClient) -> Result<Infallible, Failure> {
-        let mut status: Status = api.read("/v1/status").await?;
+        let mut status: Status = api.read(op::Status).await?;
         // The reader of a message may be unable to use the address that this process uses.
         let announced = status.group.take().and_then(|group| group.public_url);
         self.super_url = announced.into_iter().chain([api.address()]).find_map(|url| parse_public_url(&url).ok());
         tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
 
-        let mut stream = LiveStream::new(vec![api.clone()], EVENTS.into());
+        let mut stream = LiveStream::new(vec![api.clone()], op::Events.with(EVENT_KINDS));
         loop {
             self.read_all(api, status.round).await?;
             self.follow_events(api, &mut stream).await?;
-            status = api.read("/v1/status").await?;
+            status = api.read(op::Status).await?;
         }
     }
 

@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(standing(&returned), Some(Standing::Suspended));
 
         let ban = IncidentView {
-            standing: "banned".into(),
+            standing: Standing::Banned.into(),
             reason: None,
             round: 10,
             time_ms: 2,

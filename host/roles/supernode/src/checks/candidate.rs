@@ -106,10 +106,10 @@ mod tests {
         let failed = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 0 };
         let busy = Verdict::from(HostReason::Busy);
 
-        assert_eq!(concern(&[busy, failed]).kind, "fails_every_node");
+        assert_eq!(concern(&[busy, failed]).kind, ConcernKind::FailsEveryNode);
         assert!(concern(&[failed]).text.contains("tried on 2 nodes, and none passed (too old)"));
-        assert_eq!(concern(&[busy, HostReason::Fault.into()]).kind, "faults");
-        assert_eq!(concern(&[busy]).kind, "no_result");
-        assert_eq!(concern(&[]).kind, "no_result");
+        assert_eq!(concern(&[busy, HostReason::Fault.into()]).kind, ConcernKind::Faults);
+        assert_eq!(concern(&[busy]).kind, ConcernKind::NoResult);
+        assert_eq!(concern(&[]).kind, ConcernKind::NoResult);
     }
 }

@@ -38,13 +38,6 @@ pub struct ExplainQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Explains what was seen and decided about a member in a round, and what comes next.
-///
-/// This works for every stored round. The round of a ban can be explained for as long as the member is known. A
-/// replaced key names the member that had it.
-#[utoipa::path(get, path = "/v1/nodes/{node}/explain", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ExplainQuery),
-    responses((status = 200, body = Explanation)))]
 pub async fn explain(
     State(app): State<App>,
     caller: Caller,

@@ -146,12 +146,7 @@ impl Run {
             Some(state.rounds.settled),
             &outlook,
             observation,
-            super::Reader {
-                caller: rest::access::Caller::default(),
-                shows_addresses: true,
-                shows_others: true,
-                public_inputs: false,
-            },
+            Reader { caller: Caller::default(), shows_addresses: true, shows_others: true, public_inputs: false },
         )
         .unwrap()
     }

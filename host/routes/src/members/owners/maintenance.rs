@@ -1,6 +1,5 @@
 //! Planned maintenance: owners declare and end it, and anybody can read it.
 
-use api::envelope::Envelope;
 use api::json::non_empty;
 use api::members::{MaintenanceList, MaintenanceView, NextMaintenance};
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, PayloadKind};
@@ -21,24 +20,10 @@ use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::sorted::SortedPage;
 
-/// Declares a maintenance window for a node.
-///
-/// Policies see the flag `maintenance` in each round that overlaps the window. The default ban policy gives no strikes
-/// in these rounds.
-#[utoipa::path(post, path = "/v1/maintenance", operation_id = "declare_maintenance", tag = "signed",
-    request_body(content = Envelope, description = "The payload is a MaintenancePayload, type application/vnd.pingward.maintenance+json"),
-    responses((status = 200, body = MaintenanceView), (status = 400, description = "bad_window"),
-        (status = 409, description = "maintenance_quota, retired, stale_sequence")))]
 pub async fn declare(State(app): State<App>, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
     change(&app, request, MaintenancePayload::KIND).await
 }
 
-/// Ends a maintenance window of a node early, or cancels a planned one.
-///
-/// The unused time returns to the quota.
-#[utoipa::path(post, path = "/v1/maintenance/end", operation_id = "end_maintenance", tag = "signed",
-    request_body(content = Envelope, description = "The payload is a MaintenanceEndPayload, type application/vnd.pingward.maintenance-end+json"),
-    responses((status = 200, body = MaintenanceView), (status = 409, description = "no_window, retired, stale_sequence")))]
 pub async fn end(State(app): State<App>, request: Request) -> Result<ChangeResponse<MaintenanceView>, Problem> {
     change(&app, request, MaintenanceEndPayload::KIND).await
 }
@@ -49,10 +34,6 @@ async fn change(app: &App, request: Request, kind: PayloadKind) -> Result<Change
         .await
 }
 
-/// Returns the maintenance windows of a member, and the rest of its quota.
-#[utoipa::path(get, path = "/v1/nodes/{node}/maintenance", operation_id = "node_maintenance", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
-    responses((status = 200, body = MaintenanceView)))]
 pub async fn of_node(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
@@ -78,9 +59,6 @@ list_query! {
     }
 }
 
-/// Lists the active or next maintenance window of each member that has one, with its other windows.
-#[utoipa::path(get, path = "/v1/maintenance", operation_id = "maintenance", tag = "read", params(MaintenanceQuery),
-    responses((status = 200, body = MaintenanceList)))]
 pub async fn list(
     State(app): State<App>,
     QueryParams(query): QueryParams<MaintenanceQuery>,

@@ -13,7 +13,7 @@ use kernel::model::points::amounts::MAX_DECIMALS;
 use kernel::model::points::{Basis, CutOff, Decimals, Payout, PayoutRequest, Price};
 use kernel::rules::points::payout::{self, PayoutPlan};
 use kernel::{Digest, Reply, State as Cluster};
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 use supernode::SuperPart;
 
 use super::preview::Draft;
@@ -23,18 +23,6 @@ use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, unexpected_reply};
 use crate::response::ChangeResponse;
 
-/// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
-///
-/// The field `after` must name the cluster's last payout, so that a cluster on an old disk pays nothing twice.
-///
-/// A name is closed only once, whatever its capitals. Repeating the request moves nothing, and returns the same payout
-/// with `repeated`. Another price, minimum or cut-off gets `other_terms`. If payouts need approvals, the close pays the rows of its request. pingward
-/// sends no money.
-#[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", params(DryRunQuery), request_body = ClosePayoutBody,
-    responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
-        (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
-        (status = 400, description = "after_missing"),
-        (status = 409, description = "addresses_missing, after_outdated, after_unknown, bad_cut_off, other_terms"), (status = 412, description = "changed")))]
 pub async fn close(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use kernel::model::points::{Payout, PayoutAddress, PayoutRow, Share};
 use kernel::{Operation, Rejection, Reply, State as Cluster};
 use rest::input::ReadLevel;
-use rest::parameters::{DryRunQuery, PreviewBody};
+use rest::parameters::PreviewBody;
 
 use super::{bad_field, find, read_all_rows, warnings};
 use crate::App;
@@ -17,14 +17,6 @@ use crate::path::PathParam;
 use crate::planned::PlannedChange;
 use crate::response::{ChangeResponse, Freshness};
 
-/// Moves the points of a payout, or of one address in it, back to the earned points of their members.
-///
-/// Use it if a transfer failed, or the payout was a mistake. A later payout pays the points, which are no new income. The
-/// rows stay, marked as `returned`, and so does the name. All rows are returned or none, and a row only once, so repeating
-/// the request is safe.
-#[utoipa::path(post, path = "/v1/payouts/{name}/returns", operation_id = "return_payout", tag = "operator",
-    params(("name" = String, Path, description = "Name of the payout"), DryRunQuery), request_body = ReturnPayoutBody,
-    responses((status = 200, body = ReturnAnswer), (status = 404, description = "unknown_payout, not_in_payout")))]
 pub async fn return_rows(
     by: ChangeAuthor,
     State(app): State<App>,

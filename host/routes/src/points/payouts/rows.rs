@@ -47,18 +47,6 @@ list_query! {
     }
 }
 
-/// Lists what each member got in a payout. The rows are stored permanently, and only `returned` can change.
-///
-/// For cumulative amounts, add up the rows of all payouts up to this one's `number` by address, without returned ones.
-/// A file has the column `amount` if the payout has a price, and `returned` if it has returned rows.
-///
-/// With `payouts.hide_addresses`, the addresses of others are `hidden`, and only operators get the file. In a private
-/// network, a key token gets only its own rows.
-#[utoipa::path(get, path = "/v1/payouts/{name}/rows", operation_id = "payout_rows", tag = "read",
-    params(("name" = String, Path, description = "Name of the payout"), RowsQuery),
-    responses((status = 200, description = "With `format=csv`: all rows as a file",
-        content((PayoutRows = "application/json"), (String = "text/csv"))),
-        (status = 404, description = "unknown_payout")))]
 pub async fn rows(
     State(app): State<App>,
     PathParam(name): PathParam<String>,

@@ -141,6 +141,8 @@ impl Reported {
 #[cfg(test)]
 mod tests {
     use api::members::{Cause, CauseKind, ListMembership, NodeState, NodeView, OutageView};
+    use api::typed::Typed;
+    use kernel::Standing;
 
     use super::*;
 
@@ -157,8 +159,8 @@ mod tests {
     fn read(reported: &mut Reported, standing: Option<&'static str>, presence: &'static str) -> Vec<Kind> {
         *reported = restarted(reported);
         let detail = standing.map(|standing| {
-            let standing = Some(standing.into());
-            let presence = Some(presence.into());
+            let standing = Some(Typed::read(standing.into()));
+            let presence = Some(Typed::read(presence.into()));
             let node = NodeView { standing, presence, last_answer_ago_ms: Some(60_000), ..NodeView::default() };
             NodeDetail { node, ..NodeDetail::default() }
         });
@@ -180,7 +182,7 @@ mod tests {
             detail.node.state.state = state;
             let dropped = state == Some(NodeState::Dropped);
             detail.node.list = Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped });
-            detail.node.standing = Some("good".into());
+            detail.node.standing = Some(Standing::Good.into());
 
             if state == Some(NodeState::Down) {
                 let cause = Cause::new(CauseKind::NoConnection, None);
@@ -197,7 +199,7 @@ mod tests {
                     count: 1,
                 });
                 detail.outage_confirmed = true;
-                detail.node.standing = Some("suspended".into());
+                detail.node.standing = Some(Standing::Suspended.into());
             }
 
             let changes = reported.update(NodeId::parse(KEY).unwrap(), state.and(Some(&detail)), Duration::MAX, 1);

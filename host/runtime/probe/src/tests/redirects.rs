@@ -1,4 +1,4 @@
-//! Checks with several requests. `kernel::checks::hop` has the tests of the rules.
+//! Checks with several requests. `kernel::observe::checks::hop` has the tests of the rules.
 
 use kernel::model::checks::NotFollowed;
 use kernel::observe::checks::filter::Network;

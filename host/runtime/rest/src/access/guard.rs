@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api::action::ActionKind;
 use api::hint;
+use api::operation::Right;
 use api::problem::{Code, Problem};
 use axum::body::{Body, HttpBody as _};
 use axum::http::request::Parts;
@@ -16,7 +17,7 @@ use kernel::Digest;
 use kernel::model::access::{OperatorError, OperatorRole};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Caller, OperatorAuth, Right};
+use super::{Caller, OperatorAuth};
 use crate::App;
 use crate::input::ReadLevel;
 

@@ -10,12 +10,6 @@ use axum::extract::{Request, State};
 use super::{Caller, OperatorAuth};
 use crate::App;
 
-/// Returns the name and the role of the client.
-///
-/// Anybody may ask, also if reads need a token. So the answer also has the cluster and its time, which signed requests
-/// contain. A token that is wrong, revoked or expired gives 401.
-#[utoipa::path(get, path = "/v1/whoami", tag = "read",
-    responses((status = 200, body = Identity), (status = 401, description = "bad_token")))]
 pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Identity>, Problem> {
     let (mut parts, _) = request.into_parts();
     let operator = OperatorAuth::of(&app, &mut parts).await?;

@@ -11,13 +11,6 @@ use crate::App;
 use crate::capacity::blocking;
 use crate::metrics::{DiskFigures, Format};
 
-/// Returns the metrics of this node, for Prometheus.
-///
-/// The format is OpenMetrics, or the classic text format 0.0.4 if the `Accept` header prefers `text/plain`. Each role has
-/// its own metrics, and a value that the node does not know is left out.
-#[utoipa::path(get, path = "/metrics", tag = "health",
-    responses((status = 200, description = "The metrics, one per line",
-        content((String = "text/plain"), (String = "application/openmetrics-text")))))]
 pub async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     let context = app.context();
     let mut series = context.metrics.common_series(context.role);

@@ -1,6 +1,7 @@
 //! The stream of sealed records over gRPC.
 
 use api::json::to_json;
+use api::operation::Right;
 use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
@@ -14,7 +15,7 @@ use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
 use super::{After, RecordPosition, RecordView, Remark, StreamItem, WatchParams, open_stream};
-use crate::access::{OperatorAuth, Right, guard};
+use crate::access::{OperatorAuth, guard};
 use crate::input::ReadLevel;
 use crate::{App, requester};
 

@@ -133,7 +133,7 @@ async fn a_client_that_stops_reading_is_disconnected() {
     let line = || Ok(Line::default());
     assert_eq!(writer.send(line()).await, Ok(()));
 
-    let began = tokio::time::Instant::now();
+    let began = Instant::now();
     assert_eq!(writer.send(line()).await, Err(EndReason::StoppedReading));
     assert_eq!(began.elapsed(), writer.read_timeout);
 

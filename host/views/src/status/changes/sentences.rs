@@ -1,5 +1,6 @@
 //! Turns a row of the change log into a sentence.
 
+use api::status::ChangeKind as Kind;
 use kernel::base::format::pluralize;
 use kernel::model::policies::{PolicyChangeKind, Slot};
 use kernel::rules::policies::NEUTRAL;
@@ -8,7 +9,7 @@ use kernel::{ChangeLogEntry, ChangeSubject, PolicyStep};
 /// A change in words. The text still has complete keys and digests.
 pub(super) struct Sentence {
     pub(super) topic: &'static str,
-    pub(super) kind: &'static str,
+    pub(super) kind: Kind,
     pub(super) text: String,
 }
 
@@ -24,7 +25,7 @@ impl Sentence {
         let to = &change.to;
         let Some(subject) = subject else {
             let text = if from.is_empty() { format!("{what}: {to}") } else { format!("{what}: {from} → {to}") };
-            return cluster("other", text);
+            return cluster(Kind::Other, text);
         };
 
         match subject {
@@ -32,117 +33,130 @@ impl Sentence {
                 let (kind, text) = of_policy(*slot, *step, change);
                 policies(kind, text)
             }
-            S::Approvers => policies("approvers", format!("changed the approvers: {from} → {to}")),
-            S::RequestOpened(number) => access("request", format!("asked for approvals of request {number}: {to}")),
-            S::RequestApproved(number) => access("request", format!("stored an approval of request {number}: {to}")),
-            S::Setting(key) => settings("setting", format!("set {key}: {from} → {to}")),
+            S::Approvers => policies(Kind::Approvers, format!("changed the approvers: {from} → {to}")),
+            S::RequestOpened(number) => access(Kind::Request, format!("asked for approvals of request {number}: {to}")),
+            S::RequestApproved(number) => {
+                access(Kind::Request, format!("stored an approval of request {number}: {to}"))
+            }
+            S::Setting(key) => settings(Kind::Setting, format!("set {key}: {from} → {to}")),
 
-            S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),
-            S::BanSeveral { members, until } => nodes("ban", format!("banned {members} nodes through round {until}")),
-            S::Maintenance(node, Some(_)) => nodes("maintenance", format!("declared maintenance for {node} {to}")),
-            S::Maintenance(node, None) => nodes("maintenance", format!("ended the maintenance of {node}")),
+            S::Ban(node, until) => nodes(Kind::Ban, format!("banned {node} through round {until}")),
+            S::BanSeveral { members, until } => {
+                nodes(Kind::Ban, format!("banned {members} nodes through round {until}"))
+            }
+            S::Maintenance(node, Some(_)) => nodes(Kind::Maintenance, format!("declared maintenance for {node} {to}")),
+            S::Maintenance(node, None) => nodes(Kind::Maintenance, format!("ended the maintenance of {node}")),
             S::MaintenanceOfSeveral(count, Some(_)) => {
-                nodes("maintenance", format!("declared maintenance for {count} nodes {to}"))
+                nodes(Kind::Maintenance, format!("declared maintenance for {count} nodes {to}"))
             }
             S::MaintenanceOfSeveral(count, None) => {
-                nodes("maintenance", format!("ended the maintenance of {count} nodes"))
+                nodes(Kind::Maintenance, format!("ended the maintenance of {count} nodes"))
             }
-            S::LiftOne(node) => nodes("lift", format!("restored the good standing of {node}")),
-            S::LiftSeveral => nodes("lift", format!("lifted bans and suspensions: {to}")),
-            S::LiftByPolicy => nodes("lift", format!("lifted the bans and suspensions {from}: {to}")),
-            S::Objection(node) => nodes("objection", format!("{to} the objection of {node}")),
-            S::Removal(node) => nodes("removal", format!("removed {node}: {from}")),
-            S::RemovalOfAbsent(count) => nodes("removal", format!("removed the nodes that were {from}: {count}")),
-            S::Class(node) => nodes("class", format!("changed the class of {node}: {from} → {to}")),
-            S::Endpoint(node) if to.is_empty() => nodes("endpoint", format!("withdrew the endpoint {from} of {node}")),
-            S::Endpoint(node) => nodes("endpoint", format!("approved the endpoint {to} for {node}")),
-            S::Admission(node, terms) => nodes("admission", format!("admitted {node}{terms}")),
-            S::Expulsion(node) => nodes("expulsion", format!("expelled {node}")),
-            S::KeyReplaced(_) => nodes("key_replaced", format!("replaced the key of {from}, which is now {to}")),
+            S::LiftOne(node) => nodes(Kind::Lift, format!("restored the good standing of {node}")),
+            S::LiftSeveral => nodes(Kind::Lift, format!("lifted bans and suspensions: {to}")),
+            S::LiftByPolicy => nodes(Kind::Lift, format!("lifted the bans and suspensions {from}: {to}")),
+            S::Objection(node) => nodes(Kind::Objection, format!("{to} the objection of {node}")),
+            S::Removal(node) => nodes(Kind::Removal, format!("removed {node}: {from}")),
+            S::RemovalOfAbsent(count) => nodes(Kind::Removal, format!("removed the nodes that were {from}: {count}")),
+            S::Class(node) => nodes(Kind::Class, format!("changed the class of {node}: {from} → {to}")),
+            S::Endpoint(node) if to.is_empty() => {
+                nodes(Kind::Endpoint, format!("withdrew the endpoint {from} of {node}"))
+            }
+            S::Endpoint(node) => nodes(Kind::Endpoint, format!("approved the endpoint {to} for {node}")),
+            S::Admission(node, terms) => nodes(Kind::Admission, format!("admitted {node}{terms}")),
+            S::Expulsion(node) => nodes(Kind::Expulsion, format!("expelled {node}")),
+            S::KeyReplaced(_) => nodes(Kind::KeyReplaced, format!("replaced the key of {from}, which is now {to}")),
 
-            S::Compensation => points("compensation", format!("paid a compensation of {to}")),
-            S::PayoutReturn(name) => points("payout", format!("returned rows of the payout {name}: {to}")),
-            S::Payout(name) => points("payout", format!("closed the payout {name}: {to}")),
+            S::Compensation => points(Kind::Compensation, format!("paid a compensation of {to}")),
+            S::PayoutReturn(name) => points(Kind::Payout, format!("returned rows of the payout {name}: {to}")),
+            S::Payout(name) => points(Kind::Payout, format!("closed the payout {name}: {to}")),
 
-            S::OperatorAdded(name) if !from.is_empty() => access("operator", format!("renewed the token of {name}")),
-            S::OperatorAdded(name) => access("operator", format!("added the {to} {name}")),
-            S::OperatorRevoked(name) => access("operator", format!("revoked the {from} {name}")),
-            S::Permit(digest) => access("token", format!("join token {digest} was {to}")),
-            S::PermitRevoked(digest) => access("token", format!("revoked the join token {digest}")),
+            S::OperatorAdded(name) if !from.is_empty() => {
+                access(Kind::Operator, format!("renewed the token of {name}"))
+            }
+            S::OperatorAdded(name) => access(Kind::Operator, format!("added the {to} {name}")),
+            S::OperatorRevoked(name) => access(Kind::Operator, format!("revoked the {from} {name}")),
+            S::Permit(digest) => access(Kind::Token, format!("join token {digest} was {to}")),
+            S::PermitRevoked(digest) => access(Kind::Token, format!("revoked the join token {digest}")),
 
-            S::SuperPromoted(name) => cluster("super", format!("gave {to} to the super {name}")),
-            S::SuperRemoved(name) => cluster("super", format!("removed the super {name} from {from}")),
-            S::Validator(node) if to.is_empty() => cluster("validator", format!("removed the validator {node}")),
+            S::SuperPromoted(name) => cluster(Kind::Super, format!("gave {to} to the super {name}")),
+            S::SuperRemoved(name) => cluster(Kind::Super, format!("removed the super {name} from {from}")),
+            S::Validator(node) if to.is_empty() => cluster(Kind::Validator, format!("removed the validator {node}")),
             S::Validator(node) if from.is_empty() => {
-                cluster("validator", format!("added the validator {node} at {to}"))
+                cluster(Kind::Validator, format!("added the validator {node} at {to}"))
             }
-            S::Validator(node) => cluster("validator", format!("set the address of the validator {node} to {to}")),
-            S::Equivocation(node) => cluster("validator", format!("removed the validator {node} for equivocation")),
-            S::TrustedPresence => cluster("presence", format!("trusted the observations of {to}")),
-            S::BatchRetried { .. } => cluster("batch", format!("had the {what} judged by {to} in place of {from}")),
-            S::BatchesRetried(_) => cluster("batch", format!("had the {what} judged by {to}")),
-            S::ImportedSets => cluster("records", format!("imported sets of validators from before a restore: {to}")),
-            S::SetWithdrawal { is_withdrawn: true, .. } => cluster("validator", format!("withdrew the {what}")),
-            S::SetWithdrawal { .. } => cluster("validator", format!("undid the withdrawal of the {what}")),
-            S::SetReopened(_) => cluster("validator", format!("reopened the {what}")),
-            S::IncarnationEnd(_) => cluster("validator", format!("set the {what} to {to}")),
-            S::SetKeys(_) => cluster("validator", format!("replaced the {what}: {from} → {to}")),
-            S::RecordLoss => cluster("records", format!("accepted the loss of sealed records: {to}")),
-            S::Forgery(..) => cluster("forgery", format!("refused a {what}")),
-            S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
-            S::TimeConfirmed => cluster("time", "confirmed the cluster's time".into()),
-            S::FeatureLevel => cluster("feature_level", format!("raised the feature level from {from} to {to}")),
-            S::List(name) => nodes("list", format!("synced the list {name}: {to}")),
-            S::FirstOwner(node) => nodes("owner", format!("verified {to} as the owner of {node}")),
-            S::Labels(node) if to.is_empty() => nodes("labels", format!("removed the labels {from} of {node}")),
-            S::Labels(node) if from.is_empty() => nodes("labels", format!("set the labels of {node} to {to}")),
-            S::Labels(node) => nodes("labels", format!("changed the labels of {node}: {from} → {to}")),
+            S::Validator(node) => cluster(Kind::Validator, format!("set the address of the validator {node} to {to}")),
+            S::Equivocation(node) => cluster(Kind::Validator, format!("removed the validator {node} for equivocation")),
+            S::TrustedPresence => cluster(Kind::Presence, format!("trusted the observations of {to}")),
+            S::BatchRetried { .. } => cluster(Kind::Batch, format!("had the {what} judged by {to} in place of {from}")),
+            S::BatchesRetried(_) => cluster(Kind::Batch, format!("had the {what} judged by {to}")),
+            S::ImportedSets => {
+                cluster(Kind::Records, format!("imported sets of validators from before a restore: {to}"))
+            }
+            S::SetWithdrawal { is_withdrawn: true, .. } => cluster(Kind::Validator, format!("withdrew the {what}")),
+            S::SetWithdrawal { .. } => cluster(Kind::Validator, format!("undid the withdrawal of the {what}")),
+            S::SetReopened(_) => cluster(Kind::Validator, format!("reopened the {what}")),
+            S::IncarnationEnd(_) => cluster(Kind::Validator, format!("set the {what} to {to}")),
+            S::SetKeys(_) => cluster(Kind::Validator, format!("replaced the {what}: {from} → {to}")),
+            S::RecordLoss => cluster(Kind::Records, format!("accepted the loss of sealed records: {to}")),
+            S::Forgery(..) => cluster(Kind::Forgery, format!("refused a {what}")),
+            S::TimeSet => cluster(Kind::Time, format!("set the cluster's time {to}")),
+            S::TimeConfirmed => cluster(Kind::Time, "confirmed the cluster's time".into()),
+            S::FeatureLevel => cluster(Kind::FeatureLevel, format!("raised the feature level from {from} to {to}")),
+            S::List(name) => nodes(Kind::List, format!("synced the list {name}: {to}")),
+            S::FirstOwner(node) => nodes(Kind::Owner, format!("verified {to} as the owner of {node}")),
+            S::Labels(node) if to.is_empty() => nodes(Kind::Labels, format!("removed the labels {from} of {node}")),
+            S::Labels(node) if from.is_empty() => nodes(Kind::Labels, format!("set the labels of {node} to {to}")),
+            S::Labels(node) => nodes(Kind::Labels, format!("changed the labels of {node}: {from} → {to}")),
             S::LabelTable { keys, members } => {
-                nodes("labels", format!("set {} for {}", keys.join(", "), pluralize(members, "node", "nodes")))
+                nodes(Kind::Labels, format!("set {} for {}", keys.join(", "), pluralize(members, "node", "nodes")))
             }
-            S::PayPause => points("pay_pause", "accepted that the reward policy pays nothing for now".into()),
-            S::Deductions => points("deductions", format!("accepted that the reward policy has taken {to} points")),
-            S::Page(name) if to.is_empty() => cluster("page", format!("cleared the {name} of the first page")),
-            S::Page(name) => cluster("page", format!("set the {name} of the first page to: {to}")),
-            S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),
-            S::MissingRounds(node) => {
-                cluster("restore", format!("held payouts in round {from}: {node} knows history that the cluster lacks"))
+            S::PayPause => points(Kind::PayPause, "accepted that the reward policy pays nothing for now".into()),
+            S::Deductions => points(Kind::Deductions, format!("accepted that the reward policy has taken {to} points")),
+            S::Page(name) if to.is_empty() => cluster(Kind::Page, format!("cleared the {name} of the first page")),
+            S::Page(name) => cluster(Kind::Page, format!("set the {name} of the first page to: {to}")),
+            S::RestoreConfirmed => cluster(Kind::Restore, "confirmed the restore from a backup".into()),
+            S::MissingRounds(node) => cluster(
+                Kind::Restore,
+                format!("held payouts in round {from}: {node} knows history that the cluster lacks"),
+            ),
+            S::SuperGivenUp(name) => {
+                cluster(Kind::Restore, format!("gave up the super {name}, which had not rejoined"))
             }
-            S::SuperGivenUp(name) => cluster("restore", format!("gave up the super {name}, which had not rejoined")),
-            S::Restore => cluster("restore", format!("restored the cluster {from} from a backup, as {to}")),
+            S::Restore => cluster(Kind::Restore, format!("restored the cluster {from} from a backup, as {to}")),
         }
     }
 }
 
 /// The kind and the text of a change of policies.
-fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (&'static str, String) {
+fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (Kind, String) {
     let from = change.from.as_str();
     let to = change.to.as_str();
     let noun = if slot == Slot::Check { "check".to_owned() } else { format!("{slot} policy") };
     let [old, new] = [from, to].map(|policy| if policy == NEUTRAL { "none" } else { policy });
 
     match step {
-        PolicyStep::Staged => ("staged", format!("staged the {noun} {new}")),
-        PolicyStep::Approved => ("approved", format!("approved the {noun} {new}")),
-        PolicyStep::Shadow if to.is_empty() => ("shadow", format!("ended the shadow of the {noun} {old}")),
-        PolicyStep::Shadow => ("shadow", format!("started a shadow of the {noun} {new}")),
+        PolicyStep::Staged => (Kind::Staged, format!("staged the {noun} {new}")),
+        PolicyStep::Approved => (Kind::Approved, format!("approved the {noun} {new}")),
+        PolicyStep::Shadow if to.is_empty() => (Kind::Shadow, format!("ended the shadow of the {noun} {old}")),
+        PolicyStep::Shadow => (Kind::Shadow, format!("started a shadow of the {noun} {new}")),
         PolicyStep::Scheduled { round, .. } if change.policy_change == Some(PolicyChangeKind::Rollback) => {
-            ("rollback", format!("rolled the {noun} back from {old} to {new}, from round {round}"))
+            (Kind::Rollback, format!("rolled the {noun} back from {old} to {new}, from round {round}"))
         }
         PolicyStep::Scheduled { round, emergency } => {
             let replaced = if from == NEUTRAL { String::new() } else { format!(" in place of {old}") };
             let notice = if emergency { ", as an emergency without notice" } else { "" };
-            ("activation", format!("activated the {noun} {new}{replaced}, from round {round}{notice}"))
+            (Kind::Activation, format!("activated the {noun} {new}{replaced}, from round {round}{notice}"))
         }
         PolicyStep::Returned(round) => {
-            ("automatic_rollback", format!("rolled the failing {noun} back from {old} to {new}, from round {round}"))
+            (Kind::AutomaticRollback, format!("rolled the failing {noun} back from {old} to {new}, from round {round}"))
         }
         PolicyStep::Cancelled(round) => {
-            ("cancelled", format!("cancelled the change of the {noun} to {old}, which was due in round {round}"))
+            (Kind::Cancelled, format!("cancelled the change of the {noun} to {old}, which was due in round {round}"))
         }
-        PolicyStep::MovesAccepted => ("moves_accepted", format!("accepted the {noun}'s held {to}")),
-        PolicyStep::Builtin => ("builtin", format!("made {new} the {noun} of last resort")),
-        PolicyStep::InFile => ("file_policy", format!("read the {noun} {new} from the config file")),
+        PolicyStep::MovesAccepted => (Kind::MovesAccepted, format!("accepted the {noun}'s held {to}")),
+        PolicyStep::Builtin => (Kind::Builtin, format!("made {new} the {noun} of last resort")),
+        PolicyStep::InFile => (Kind::FilePolicy, format!("read the {noun} {new} from the config file")),
     }
 }
 
@@ -152,6 +166,7 @@ mod tests {
     use kernel::{Digest, NodeId, State};
 
     use super::*;
+    use crate::change_view;
     use crate::status::changes::ChangeContext;
 
     #[test]
@@ -211,7 +226,7 @@ mod tests {
             let untyped =
                 ChangeLogEntry { subject: subject.into(), from: from.into(), to: to.into(), ..Default::default() };
             let sentence = Sentence::of(untyped.about().as_ref(), &untyped);
-            assert_eq!((sentence.kind, sentence.text.as_str()), (kind, text));
+            assert_eq!((sentence.kind.name(), sentence.text.as_str()), (kind, text));
 
             if let Some(subject) = untyped.about() {
                 let typed = ChangeLogEntry::new(subject, from.into(), to.into());

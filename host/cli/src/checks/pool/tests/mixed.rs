@@ -1,6 +1,7 @@
 //! Pools whose members have their own schemes, names and weights.
 
 use api::checks::AddressFamily;
+use api::typed::Typed;
 use kernel::model::checks::Transport;
 
 use super::super::format::has_same_list;
@@ -12,7 +13,7 @@ const DAY_MS: u64 = 86_400_000;
 fn listed(number: u8, scheme: &str, host: &str, ip: &str) -> PoolEntryView {
     PoolEntryView {
         name: Some(host.into()),
-        scheme: Some(scheme.into()),
+        scheme: Some(Typed::read(scheme.into())),
         ip: Some(ip.into()),
         port: if scheme == "https" { 443 } else { 80 },
         server_name: Some(host.into()),
@@ -64,7 +65,7 @@ fn haproxy_reaches_each_member_at_its_address_with_its_own_scheme_and_name() {
 #[test]
 fn haproxy_leaves_tls_to_its_config_if_the_check_has_tls_and_all_share_a_name() {
     let entries = [listed(1, "https", "a.org", "192.0.2.1"), listed(2, "http", "a.org", "192.0.2.2")];
-    let pool = PoolView { transport: Some("https".into()), ..view(PoolState::Current, &entries) };
+    let pool = PoolView { transport: Some(Transport::Https.into()), ..view(PoolState::Current, &entries) };
     let named = Layout { name: Some("a.org".into()), ..layout(FileFormat::Haproxy) };
     let text = named.render(&pool, &answers(), "", &Order::default()).text;
     assert!(text.contains(" 192.0.2.1:443 # a.org\n") && text.contains(" 192.0.2.2:80 no-ssl # a.org\n"), "{text}");
@@ -109,7 +110,7 @@ fn an_upstream_of_nginx_has_one_scheme_and_one_name() {
 #[test]
 fn a_hosts_file_has_the_address_at_which_the_name_of_a_time_server_passed() {
     let entries = [PoolEntryView { port: 123, ..listed(1, "udp", "time.org", "192.0.2.1") }];
-    let pool = PoolView { transport: Some("udp".into()), ..view(PoolState::Current, &entries) };
+    let pool = PoolView { transport: Some(Transport::Udp.into()), ..view(PoolState::Current, &entries) };
     let list = |layout: Layout| sorted(&layout.render(&pool, &answers(), "", &Order::default()).text);
     let hosts = Layout { name: Some("pool.org".into()), port: Some(123), ..layout(FileFormat::Hosts) };
     assert_eq!(list(hosts), "192.0.2.1 pool.org # time.org");

@@ -1,5 +1,6 @@
 //! Finds the rounds that a slot's active policy has decided.
 
+use api::op;
 use api::policies::PoliciesView;
 use api::rounds::Rounds;
 use commands::client::ApiClient;
@@ -23,10 +24,10 @@ pub struct ActiveRounds {
 impl ActiveRounds {
     pub async fn read(api: &ApiClient, slot: Slot) -> Result<Self, Failure> {
         // The round is read first, so that no policy after the active one can have decided it.
-        let newest: Rounds = api.read("/v1/rounds?limit=1").await?;
+        let newest: Rounds = api.read(op::Rounds.with("limit=1")).await?;
         let last = RoundId(newest.rounds.last().map_or(0, |round| round.round));
 
-        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let policies: PoliciesView = api.read(op::Policies).await?;
         let active = policies.slots.get(slot).active.as_ref();
         let digest = active.map_or(NEUTRAL, |active| &active.digest);
         let has_memory = active.is_some_and(|active| active.memory_bytes > 0);

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use api::op;
+use api::operation::Call;
 use api::policies::PolicyView;
 use api::problem::Code;
 use commands::client::ApiClient;
@@ -142,7 +144,7 @@ impl Library {
 
     /// The policy that is active now, as a baseline.
     pub fn admit_active(&self, api: &ApiClient, slot: Slot, active: &PolicyView) -> Result<Candidate, Failure> {
-        let bytes = fetch(api, &format!("/v1/history/components/{}", active.component))?;
+        let bytes = fetch(api, Call::by_text::<op::HistoryComponent>(&active.component))?;
         let policy = self.admit(slot, &bytes, &canonical_config(&active.config)?);
         Ok(Candidate { label: ACTIVE.into(), ..policy.map_err(|failure| failure.at("the active policy"))? })
     }
@@ -173,11 +175,9 @@ impl Library {
         // A state from a keyframe has no bytes of components.
         let bytes = match (state.policies.components.get(&row.component).filter(|bytes| !bytes.is_empty()), &self.api) {
             (Some(bytes), _) => bytes.to_vec(),
-            (None, Some(api)) => {
-                fetch(api, &format!("/v1/history/components/{}", row.component)).map_err(|failure| {
-                    if failure.has_code(Code::UnknownPolicy) { unavailable(failure.message) } else { failure }
-                })?
-            }
+            (None, Some(api)) => fetch(api, op::HistoryComponent(row.component)).map_err(|failure| {
+                if failure.has_code(Code::UnknownPolicy) { unavailable(failure.message) } else { failure }
+            })?,
             (None, None) => return Err(unavailable("its component is missing".into())),
         };
 

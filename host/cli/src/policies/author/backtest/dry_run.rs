@@ -1,6 +1,7 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
 use api::json::non_empty;
+use api::op;
 use api::policies::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView};
 use api::settings::SettingsView;
 use commands::block_on;
@@ -76,7 +77,7 @@ fn on_records(api: &ApiClient, (component, config): (&[u8], &str), period: Perio
     let candidate = library.admit(Slot::Signing, component, config)?;
     let notes = block_on(compare_with_active(api, &candidate.row))?.notes;
 
-    let policies: PoliciesView = block_on(api.read("/v1/policies"))?;
+    let policies: PoliciesView = block_on(api.read(op::Policies))?;
     let baseline = policies.slots.signing.active.map(|active| library.admit_active(api, Slot::Signing, &active));
 
     let state = history.start_state()?;
@@ -97,9 +98,9 @@ fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Re
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.
 async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<DryRunView, Failure> {
-    let policies = api.read::<PoliciesView>("/v1/policies").await?;
+    let policies = api.read(op::Policies).await?;
     let interval_ms = interval_ms(api).await?;
-    let SettingsView { settings, .. } = api.read("/v1/settings").await?;
+    let SettingsView { settings, .. } = api.read(op::Settings).await?;
     let longest = settings.get("guardrails.ban_rounds_max").and_then(Value::as_u64);
     let ban_rounds_max = longest.ok_or_else(|| Failure::plain("the super does not report the longest ban"))?;
     let settings = Settings { interval_ms, ban_rounds_max, ..Settings::default() };

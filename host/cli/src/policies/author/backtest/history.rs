@@ -1,5 +1,7 @@
 //! Reads the history of a running super, one page at a time.
 
+use api::op;
+use api::operation::Read;
 use api::problem::Code;
 use commands::block_on;
 use commands::client::ApiClient;
@@ -61,7 +63,7 @@ impl History {
         let query: Vec<String> =
             bounds.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
 
-        let bytes = match fetch(api, format!("/v1/history/start?{}", query.join("&")).trim_end_matches('?')) {
+        let bytes = match fetch(api, op::HistoryStart.with(&query.join("&"))) {
             Err(failure) if failure.has_code(Code::UnknownRound) => return Ok(None),
             answer => answer?,
         };
@@ -106,7 +108,7 @@ impl History {
 
         let mut entry = self.page.next();
         if entry.is_none() {
-            let bytes = fetch(&self.api, &format!("/v1/history/entries?after={}", self.position.0))?;
+            let bytes = fetch(&self.api, op::HistoryEntries.with(&format!("after={}", self.position.0)))?;
             self.page = ExcerptPage::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
             entry = self.page.next();
         }
@@ -124,8 +126,9 @@ impl History {
     }
 }
 
-/// Downloads a route into memory.
-pub fn fetch(api: &ApiClient, route: &str) -> Result<Vec<u8>, Failure> {
+/// Downloads an answer into memory.
+pub fn fetch(api: &ApiClient, call: impl Into<Read<Vec<u8>>>) -> Result<Vec<u8>, Failure> {
+    let call = call.into();
     let mut attempts = 1;
     loop {
         let mut bytes = Vec::new();
@@ -137,7 +140,7 @@ pub fn fetch(api: &ApiClient, route: &str) -> Result<Vec<u8>, Failure> {
             Ok(())
         };
 
-        match block_on(api.download(route, &mut append)) {
+        match block_on(api.download(call.clone(), &mut append)) {
             Err(failure) if failure.has_code(Code::Busy) && attempts < ATTEMPTS => attempts += 1,
             result => return result.map(|_| bytes),
         }

@@ -70,7 +70,7 @@ impl LabelFile {
                 let value = (!cell.is_empty()).then(|| LabelValue::Text(label_value(&key, &cell)));
                 (key, value)
             });
-            file.rows.push(LabelRowBody { node, labels: labels.collect() });
+            file.rows.push(LabelRowBody { node: node.into(), labels: labels.collect() });
             file.lines.push(line);
         }
         Ok(file)
@@ -186,7 +186,7 @@ mod tests {
         let cell = |(key, value): (&String, &Option<LabelValue>)| {
             format!(" {key}={}", value.as_ref().map(String::from).unwrap_or_default())
         };
-        let row = |row: &LabelRowBody| row.node.clone() + &row.labels.iter().map(cell).collect::<String>();
+        let row = |row: &LabelRowBody| row.node.to_string() + &row.labels.iter().map(cell).collect::<String>();
         LabelFile::parse(text).unwrap().rows.iter().map(row).collect()
     }
 

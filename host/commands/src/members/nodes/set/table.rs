@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use api::members::{LabelChangeView, LabelTableBody, LabelsSet, Lists};
+use api::op;
 use clap::Args;
-use http::Method;
 use kernel::base::plain;
 use kernel::model::members::labels::WEIGHT;
 use serde_json::{Value, json};
@@ -80,7 +80,7 @@ impl TableOptions {
         self.confirm.ask(&format!("Change the labels of {}?", pluralize(&preview.set.changed, "node", "nodes")))?;
 
         body.dry_run = false;
-        body.preview_digest = Some(preview.set.preview_digest);
+        body.preview_digest = Some(preview.set.preview_digest.into());
         let done = send(&api, &body, &file).await?;
         output.print(&done.json, |_| summary(&done.set))?;
         check_complete(&done)
@@ -96,7 +96,7 @@ impl TableOptions {
         }
 
         if !file.keys.iter().all(|key| chosen.contains(key)) {
-            let Lists { lists, policy_label_keys, operator_label_keys } = api.read("/v1/lists").await?;
+            let Lists { lists, policy_label_keys, operator_label_keys } = api.read(op::Lists).await?;
             chosen.extend(lists.into_iter().flat_map(|list| list.label_keys));
             chosen.extend(policy_label_keys.into_iter().chain(operator_label_keys));
         }
@@ -110,7 +110,7 @@ impl TableOptions {
 }
 
 async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Result<Outcome, Failure> {
-    let mut json = api.send(Method::PUT, "/v1/labels", body).await?;
+    let mut json = api.send(op::SetLabelTable, body).await?;
     let mut set = decode::<LabelsSet>(&json)?;
     let mut skipped = file.skipped.clone();
     for group in &set.skipped {
