@@ -14,8 +14,8 @@ use crate::rules::members::list::sync::SyncPlan;
 use crate::rules::rounds::calls::DecisionInputs;
 use crate::{
     Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, Feature, FeatureLevel, Genesis, Ip,
-    Join, LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle, Stage,
-    StartTerm, State, Super, Term, Transfer, UpdateSupers,
+    Join, LogIndex, NodeId, Operate, Operation, Outcome, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle,
+    Stage, StartTerm, State, Super, Term, Transfer, UpdateSupers,
 };
 
 mod native_policy;
@@ -36,6 +36,50 @@ pub fn cluster_id() -> ClusterId {
 pub fn creation(founder: NodeId, settings: Settings, now_ms: u64) -> CreateCluster {
     let founder = Super { node: founder, name: "super-1".into(), address: "127.0.0.1:7001".into() };
     CreateCluster { cluster: cluster_id(), founder, settings, now_ms }
+}
+
+/// How a cluster of one super begins. Every harness without I/O starts with this.
+#[derive(Clone, Debug)]
+pub struct Founding {
+    pub creation: CreateCluster,
+    pub level: FeatureLevel,
+    /// The policies that become active first.
+    pub policies: Vec<PolicyUpload>,
+}
+
+impl Founding {
+    /// The cluster `lab` at the newest level, with the [`NativePolicy`] of each text.
+    pub fn new(founder: NodeId, settings: Settings, policies: &[&str], now_ms: u64) -> Self {
+        let policies = policies.iter().map(|text| PolicyUpload::native(text)).collect();
+        Self { creation: creation(founder, settings, now_ms), level: FeatureLevel::NEWEST, policies }
+    }
+
+    /// The commands that create the cluster, begin its first term, raise its level and install its policies.
+    pub fn commands(&self) -> Vec<Command> {
+        let now_ms = self.creation.now_ms;
+        let mut commands = vec![create(self.creation.clone()), start_term(1, self.creation.founder.node, now_ms)];
+        if self.level > FeatureLevel::default() {
+            commands.push(raise_level(self.level, now_ms));
+        }
+        commands.extend(self.policies.iter().flat_map(|policy| policy.installation(&[0], now_ms)));
+        commands
+    }
+
+    /// The state after those commands.
+    pub fn state(&self) -> State {
+        let mut state = State::default();
+        for command in self.commands() {
+            state.apply_next(&command).reply.unwrap();
+        }
+        state
+    }
+}
+
+impl State {
+    /// Applies a command as the next entry of the log.
+    pub fn apply_next(&mut self, command: &Command) -> Outcome {
+        self.apply(LogIndex(self.group.applied.0 + 1), command)
+    }
 }
 
 pub fn create(creation: CreateCluster) -> Command {

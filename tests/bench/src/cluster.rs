@@ -7,10 +7,10 @@ use kernel::model::policies::{LimitSettings, Slot};
 use kernel::model::rounds::partial::rtt_code;
 use kernel::model::rounds::{GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact};
 use kernel::rules::rounds::calls::DecisionInputs;
-use kernel::testing::{self, PolicyUpload};
+use kernel::testing::{self, Founding, PolicyUpload};
 use kernel::{
-    AuthMethod, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex, NodeId,
-    RowWrite, Seat, Settings, Signature, State,
+    AuthMethod, ClusterId, Command, Digest, Entry, FeatureLevel, Genesis, Ip, Join, NodeId, RowWrite, Seat, Settings,
+    Signature, State,
 };
 use net::keys::NodeKey;
 use policy::{Admitted, Engine};
@@ -111,14 +111,11 @@ impl BenchCluster {
             joins_group_round: 1_000_000,
             ..settings
         };
-        let id = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
-        cluster
-            .apply(testing::create(CreateCluster { cluster: id, ..testing::creation(founder, settings, now_ms) }))?;
-        cluster.apply(testing::start_term(1, founder, now_ms))?;
-        cluster.apply(testing::raise_level(level, now_ms))?;
-        for command in policies.iter().flat_map(|policy| policy.installation(&[0], now_ms)) {
-            cluster.apply(command)?;
-        }
+        let mut founding =
+            Founding { level, policies: policies.into(), ..Founding::new(founder, settings, &[], now_ms) };
+        founding.creation.cluster = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
+        founding.commands().into_iter().try_for_each(|command| cluster.apply(command))?;
+
         for number in 0..members {
             cluster.apply(Command::Join(join(number, now_ms)))?;
             if cluster.entries.len() >= BATCH {
@@ -131,10 +128,9 @@ impl BenchCluster {
 
     /// Applies a command. [`BenchCluster::commit`] writes its rows.
     pub(crate) fn apply(&mut self, command: Command) -> Result<()> {
-        let index = LogIndex(self.state.group.applied.0 + 1);
-        let outcome = self.state.apply(index, &command);
+        let outcome = self.state.apply_next(&command);
         outcome.reply.map_err(|reject| anyhow!("the kernel rejected a command of the benchmark: {reject:?}"))?;
-        self.entries.push(Entry { index, command });
+        self.entries.push(Entry { index: self.state.group.applied, command });
         self.writes.extend(outcome.writes);
         Ok(())
     }

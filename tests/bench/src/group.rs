@@ -9,8 +9,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use kernel::{Command, CreateCluster, FeatureLevel, NodeId, Reply, Settings, Super, testing};
-use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
+use kernel::{Command, FeatureLevel, NodeId, Reply, testing};
+use raft::testing::{SuperSetup, group_options};
+pub(crate) use raft::testing::{key as super_key, member};
+use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, Timing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -26,8 +28,6 @@ use tonic::transport::server::Connected;
 pub(crate) const SUPERS: u8 = 3;
 /// Timestamp of all commands.
 pub(crate) const NOW_MS: u64 = 1_767_225_600_000;
-/// Small enough that old history is deleted during a measurement, as in a cluster that has run for long.
-const HISTORY_BYTES: u64 = 64 << 20;
 
 pub(crate) struct RunningSuper {
     pub(crate) group: Group,
@@ -129,26 +129,23 @@ impl SuperIdentity {
 }
 
 async fn open(identity: SuperIdentity, listener: TcpListener) -> Result<RunningSuper> {
-    let (key, address) = (super_key(identity.number), identity.address.to_string());
-    let founder = Super { node: key, name: format!("super-{}", identity.number), address: address.clone() };
-    // The default limit of joins in a round is too low for the benchmarks.
-    let settings = Settings { joins_round: 1_000_000, ..Settings::default() };
-    let store = Arc::new(Store::open(&Disk::file(identity.folder.join("state.redb")), HISTORY_BYTES)?);
-    let options = GroupOptions {
-        key,
-        address,
+    let setup = SuperSetup {
+        n: identity.number,
+        host: identity.address.to_string(),
         log: Disk::file(identity.folder.join("raft.redb")),
-        store: Arc::clone(&store),
-        spool_location: SpoolLocation::folder(&identity.folder),
-        connector: Arc::new(PlainConnector(key)),
-        roster: Arc::new(AdmitAll),
-        timing: Timing::default(),
-        log_retention: LogRetention::default(),
-        blocking: BlockingMode::OnThreads,
-        watcher: Arc::new(()),
-        create_cluster: CreateCluster { founder, ..testing::creation(key, settings, NOW_MS) },
-        may_create_cluster: identity.number == 0,
+        state: Disk::file(identity.folder.join("state.redb")),
     };
+    let mut options = GroupOptions {
+        spool_location: SpoolLocation::folder(&identity.folder),
+        timing: Timing::default(),
+        blocking: BlockingMode::OnThreads,
+        ..group_options(&setup, Arc::new(PlainConnector(setup.key())), identity.number == 0)
+    };
+    // The default limit of joins in a round is too low for the benchmarks.
+    options.create_cluster.settings.joins_round = 1_000_000;
+    options.create_cluster.now_ms = NOW_MS;
+
+    let store = Arc::clone(&options.store);
     let group = Group::open(options).await?;
     let server = serve(&group, listener);
     Ok(RunningSuper { group, store, identity, server })
@@ -180,30 +177,6 @@ fn join(number: u16) -> Command {
     Command::Join(testing::join(member(number), &format!("node-{number}"), NOW_MS))
 }
 
-pub(crate) fn member(number: u16) -> NodeId {
-    let [high, low] = number.to_be_bytes();
-    key([9, high, low])
-}
-
-/// A valid key with this prefix, found by searching: not all values are points on the curve.
-fn key(start: [u8; 3]) -> NodeId {
-    let mut bytes = [5; 32];
-    bytes.iter_mut().zip(start).for_each(|(byte, new)| *byte = new);
-    for last in 0..=u8::MAX {
-        if let Some(byte) = bytes.last_mut() {
-            *byte = last;
-        }
-        if let Ok(key) = NodeId::checked(bytes) {
-            return key;
-        }
-    }
-    NodeId(bytes)
-}
-
-pub(crate) fn super_key(number: u8) -> NodeId {
-    key([number, 0, 0])
-}
-
 /// Connects without TLS and sends the key first. All peers are trusted here.
 #[derive(Debug)]
 struct PlainConnector(NodeId);
@@ -217,15 +190,6 @@ impl Connector for PlainConnector {
             socket.write_all(&own_key.0).await?;
             Ok(Box::new(socket) as Box<dyn Io>)
         })
-    }
-}
-
-#[derive(Debug)]
-struct AdmitAll;
-
-impl Roster for AdmitAll {
-    fn admits(&self, _: &NodeId) -> bool {
-        true
     }
 }
 

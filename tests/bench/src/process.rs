@@ -9,7 +9,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, ensure};
 use kernel::base::limits::SUPER_FOLLOWERS;
 use serde_json::Value;
-use test_cluster::kit::{Answer, Process, TIMEOUT, free_address, request, try_until};
+use test_cluster::kit::{Answer, Process, Site, TIMEOUT, request, try_until};
 
 /// Environment variable that starts this program as a node.
 pub(crate) const AS_NODE: &str = "BENCH_AS_NODE";
@@ -60,7 +60,6 @@ impl SuperProcess {
         let mut group: Vec<Self> = Vec::new();
         for number in 1..=supers {
             let dir = dir.join(format!("super-{number}"));
-            std::fs::create_dir(&dir)?;
             let process = Self::start(
                 node_command(binary)?,
                 &dir,
@@ -105,20 +104,19 @@ impl SuperProcess {
         first: Option<SocketAddr>,
         sections: &str,
     ) -> Result<Self> {
-        let (grpc, rest) = (free_address(), free_address());
+        let site = Site::in_folder(dir.to_owned(), &format!("super-{number}"));
+        let (grpc, rest) = (site.grpc.parse()?, site.rest_address());
+        site.configure("super", &[first.unwrap_or(grpc).to_string()]);
+        site.name_cluster(Self::CLUSTER);
+        site.add_config(&format!(
+            "[guardrails]\nmembers = 1000000\njoins_round = 1000000\n\
+             [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n{sections}"
+        ));
         // Another binary may be of a release that does not know this key.
-        let is_own = std::env::current_exe()? == command.get_program();
-        let capacity = if is_own { format!("max_followers = {SUPER_FOLLOWERS}\n") } else { String::new() };
-        let (super_address, cluster) = (first.unwrap_or(grpc), Self::CLUSTER);
-        std::fs::write(
-            dir.join("node.toml"),
-            format!(
-                "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n{capacity}\n\
-                 [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
-                 [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n\
-                 [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n{sections}"
-            ),
-        )?;
+        if std::env::current_exe()? == command.get_program() {
+            site.edit_config("[listen]\n", &format!("[listen]\nmax_followers = {SUPER_FOLLOWERS}\n"));
+        }
+
         let mut process = Process::run_node(dir, &mut command)?;
         // A super that waits to be added is not ready yet.
         let ready_route = if first.is_some() { "/v1/problems" } else { "/readyz" };

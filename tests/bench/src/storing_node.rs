@@ -46,10 +46,10 @@ impl StoringNode {
         let site = Site::new(folder, &format!("{role}-{number}"));
         let addresses: Vec<String> = supers.iter().map(|node| node.grpc.to_string()).collect();
         site.configure(role, &addresses);
-        site.edit_config("[cluster]\n", &format!("[cluster]\nid = {:?}\n", SuperProcess::CLUSTER));
+        site.name_cluster(SuperProcess::CLUSTER);
         site.add_config("[records]\nkeep_bytes = 0\n");
 
-        let rest: SocketAddr = site.api.trim_start_matches("http://").parse()?;
+        let rest = site.rest_address();
         let mut process = run_node(binary, &site.folder)?;
         process.wait_until("a node to start", || call(rest, "GET", "/v1/status", &[], "").is_ok())?;
         Ok(Self { site, rest, process })

@@ -17,8 +17,8 @@ use crate::model::policies::{FaultKind, Slot};
 use crate::replay::preview::SettingEffect;
 use crate::rules::points::payout::PayoutPlan;
 use crate::{
-    AuthMethod, Command, Digest, FeatureLevel, Ip, Join, LogIndex, NodeId, Operate, Operation, Outcome, Points,
-    ProtocolVersion, Rejection, Reply, RoundId, RowWrite, SettingChange, Settings, State, testing,
+    AuthMethod, Command, Digest, FeatureLevel, Ip, Join, NodeId, Operate, Operation, Outcome, Points, ProtocolVersion,
+    Rejection, Reply, RoundId, RowWrite, SettingChange, Settings, State, testing,
 };
 
 const COMMANDS: u32 = 1_500;
@@ -188,10 +188,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         // Time passes before the command applies, so more signed requests may have expired. A dry run at that time must
         // name every removal. Raising the level to 0 only advances the time.
         let mut later = state.clone();
-        later
-            .apply(LogIndex(state.group.applied.0 + 1), &testing::raise_level(FeatureLevel(0), *now_ms))
-            .reply
-            .unwrap();
+        later.apply_next(&testing::raise_level(FeatureLevel(0), *now_ms)).reply.unwrap();
         assert_eq!(later.absent_members(*days).collect::<Vec<_>>(), removed);
         if removed.is_empty() { None } else { Some("removal") }
     } else if let Operation::ChangeSettings(changes) = operation {
@@ -313,7 +310,7 @@ fn copy(world: &World) -> World {
 }
 
 fn apply(world: &mut World, command: &Command) -> Outcome {
-    world.state.apply(LogIndex(world.state.group.applied.0 + 1), command)
+    world.state.apply_next(command)
 }
 
 /// The previewed effect of a setting, and a copy of the world in which an operator has changed it.

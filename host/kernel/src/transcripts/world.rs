@@ -14,11 +14,11 @@ use crate::model::rounds::{GuardResult, Presence, Report, SeatReport};
 use crate::rules::checks::pool_basis::PoolBasis;
 use crate::rules::points::payout::rows_digest;
 use crate::rules::rounds::calls::DecisionInputs;
-use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::testing::{self, Founding, NativePolicy, PolicyUpload};
 use crate::{
-    Answer, BanColumns, ClusterEvent, Command, CreateCluster, Digest, Effects, FeatureLevel, Join, LogIndex, Mode,
-    NodeId, OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle,
-    SlotDecision, Standing, State, Super, Term,
+    Answer, BanColumns, ClusterEvent, Command, Digest, Effects, FeatureLevel, Join, LogIndex, Mode, NodeId,
+    OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle, SlotDecision,
+    Standing, State, Super, Term,
 };
 
 /// Time at the start, ms since 1970.
@@ -83,15 +83,12 @@ impl World {
     pub(crate) fn at_level(level: FeatureLevel, settings: Settings, policies: &[&str]) -> Self {
         let mut world = Self { now_ms: START_MS, term: Term(1), ..Self::default() };
         let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
-        world.apply(testing::create(CreateCluster { founder, ..testing::creation(node("super"), settings, START_MS) }));
-        world.apply(testing::start_term(1, node("super"), START_MS));
-        if world.state.settings.level < level {
-            world.raise_level(level);
-        }
+        let mut founding = Founding { level, ..Founding::new(founder.node, settings, policies, START_MS) };
+        founding.creation.founder = founder;
 
-        for policy_name in policies {
-            world.stage(policy_name, true);
-            world.operate("", PolicyUpload::native(policy_name).activation());
+        world.policy_names.extend(policies.iter().map(|name| (policy(name), (*name).to_owned())));
+        for command in founding.commands() {
+            world.apply(command);
         }
         world
     }

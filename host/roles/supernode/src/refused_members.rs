@@ -281,7 +281,7 @@ impl RefusedMembers {
 mod tests {
     use kernel::model::members::QueueState;
     use kernel::model::rounds::Presence;
-    use kernel::{Command, LogIndex, Settings, testing};
+    use kernel::{Command, Settings, testing};
 
     use super::*;
     use crate::alerts::Wording as _;
@@ -305,12 +305,8 @@ mod tests {
     #[test]
     fn a_readmitted_member_is_not_called_refused_and_is_expected_until_its_next_attempt() {
         let node = NodeId([2; 32]);
-        let mut state = State::default();
-        let create = testing::create(testing::creation(NodeId([1; 32]), Settings::default(), 0));
-        let join = Command::Join(testing::join(node, "a", 0));
-        for (index, command) in (1..).zip([create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0), join]) {
-            state.apply(LogIndex(index), &command).reply.unwrap();
-        }
+        let mut state = testing::Founding::new(NodeId([1; 32]), Settings::default(), &[], 0).state();
+        state.apply_next(&Command::Join(testing::join(node, "a", 0))).reply.unwrap();
 
         // The state admits the key, so this refusal is from before its new admission.
         let refused = RefusedMembers::default();
@@ -327,14 +323,10 @@ mod tests {
     #[test]
     fn only_a_member_that_keeps_trying_and_answers_nowhere_raises_the_alert() {
         let [founder, placed, unplaced, stranger] = [1, 2, 3, 4].map(|byte| NodeId([byte; 32]));
-        let mut state = State::default();
+        let mut state = testing::Founding::new(founder, Settings::default(), &[], 0).state();
         let refused = RefusedMembers::default();
-        let joins = [(placed, "a"), (unplaced, "b")].map(|(node, name)| Command::Join(testing::join(node, name, 0)));
-        let create = testing::create(testing::creation(founder, Settings::default(), 0));
-        for (index, command) in
-            (1..).zip([create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0)].into_iter().chain(joins))
-        {
-            state.apply(LogIndex(index), &command).reply.unwrap();
+        for (node, name) in [(placed, "a"), (unplaced, "b")] {
+            state.apply_next(&Command::Join(testing::join(node, name, 0))).reply.unwrap();
         }
 
         let full = HelloRejection::Full { what: "the super: 6 followers".into(), retry_ms: 0 };

@@ -10,10 +10,8 @@ use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, 
 use kernel::model::rounds::Presence;
 use kernel::observe::rounds::guard;
 use kernel::replay::outlook::Projection;
-use kernel::testing::{self, NativePolicy, PolicyUpload};
-use kernel::{
-    Command, Entry, FeatureLevel, LogIndex, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State,
-};
+use kernel::testing::{self, Founding, NativePolicy, PolicyUpload};
+use kernel::{Command, Entry, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State};
 use net::keys::NodeKey;
 use serde_json::json;
 
@@ -83,16 +81,10 @@ impl TestCluster {
             log: Vec::new(),
         };
 
-        let leader = key(u8::MAX);
-        let now_ms = 1_000_000_000_000;
-        cluster.accept(testing::create(testing::creation(leader, settings, now_ms)));
-        cluster.accept(testing::start_term(1, leader, now_ms));
-        cluster.accept(testing::raise_level(FeatureLevel::NEWEST, now_ms));
-
-        for slot in Slot::OF_ROUNDS {
-            let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description.clone());
-            upload.staging(&[0], now_ms).into_iter().for_each(|command| cluster.accept(command));
-            assert!(cluster.operate(upload.activation()));
+        let upload = |slot: Slot| PolicyUpload::new(slot, slot.name().as_bytes(), description.clone());
+        let founding = Founding::new(key(u8::MAX), settings, &[], 1_000_000_000_000);
+        for command in (Founding { policies: Slot::OF_ROUNDS.map(upload).into(), ..founding }).commands() {
+            cluster.accept(command);
         }
 
         for node in cluster.nodes.clone() {
@@ -112,10 +104,9 @@ impl TestCluster {
 
     /// Returns the reply; `None` if the command is rejected.
     pub fn apply(&mut self, command: Command) -> Option<Reply> {
-        let index = LogIndex(self.state.group.applied.0 + 1);
-        let outcome = self.state.apply(index, &command);
+        let outcome = self.state.apply_next(&command);
         let reply = outcome.reply.clone().ok();
-        self.log.push((Entry { index, command }, outcome));
+        self.log.push((Entry { index: self.state.group.applied, command }, outcome));
         reply
     }
 

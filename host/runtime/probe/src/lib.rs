@@ -147,7 +147,7 @@ impl Prober {
         self.authorities.reload();
     }
 
-    /// Sends a request that `kernel::observe::checks::exchange::prepare` has accepted to the addresses of an endpoint, and reads the
+    /// Sends a request that `kernel::model::checks::exchange::prepare` has accepted to the addresses of an endpoint, and reads the
     /// replies. `transport` is that of the check, which the endpoint's scheme adapts. `filter` may be `None` only if the user
     /// of this machine chose the endpoint.
     pub fn visit<'a>(

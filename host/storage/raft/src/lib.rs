@@ -63,6 +63,8 @@ mod service;
 mod start;
 mod state_lock;
 mod status;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 mod time;
 pub mod types;
 mod view;

@@ -16,10 +16,10 @@ use kernel::model::rounds::Presence;
 use kernel::rules::members::list::key_of;
 use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::rules::members::list::sync::SyncPlan;
-use kernel::testing::{self, NativePolicy, PolicyUpload};
+use kernel::testing::{self, Founding, NativePolicy, PolicyUpload};
 use kernel::{
-    Command, Compensation, Digest, FeatureLevel, Genesis, Leave, LogIndex, NodeId, Operation, Points, Restore, RoundId,
-    Settings, State, Super,
+    Command, Compensation, Digest, FeatureLevel, Genesis, Leave, NodeId, Operation, Points, Restore, RoundId, Settings,
+    State, Super,
 };
 use net::keys::NodeKey;
 use serde_json::{Value, json};
@@ -36,6 +36,13 @@ const REWARD: &str = "flat";
 const CHECK: &str = "check";
 const LIST: &str = "mirrors";
 
+fn founding(now_ms: u64) -> Result<Founding> {
+    let mut settings =
+        Settings { members: 40_000, joins_round: 1_000_000, joins_group_round: 1_000_000, ..Settings::default() };
+    settings.set("checks.mode", "observe").map_err(|why| anyhow!("{why:?}"))?;
+    Ok(Founding::new(founder().id(), settings, &[REWARD, BAN, SIGNING, CHECK], now_ms))
+}
+
 /// Half of the members are followers, and the others are listed.
 #[derive(Clone)]
 pub(super) struct Network {
@@ -48,14 +55,7 @@ pub(super) struct Network {
 impl Network {
     pub(super) fn new(members: u32) -> Result<Self> {
         let now_ms = 1_767_225_600_000;
-        let mut network = Self { state: State::default(), now_ms, turn: 0 };
-        network.apply(&network.creation()?)?;
-        network.apply(&testing::start_term(1, founder().id(), now_ms))?;
-        network.apply(&testing::raise_level(FeatureLevel::NEWEST, now_ms))?;
-
-        for policy in [REWARD, BAN, SIGNING, CHECK] {
-            network.apply_all(&PolicyUpload::native(policy).installation(&[0], now_ms))?;
-        }
+        let mut network = Self { state: founding(now_ms)?.state(), now_ms, turn: 0 };
         network.decide(Operation::AddValidator(network.validator_row(&validator())))?;
 
         for number in 0..members / 2 {
@@ -81,7 +81,7 @@ impl Network {
     }
 
     pub(super) fn apply(&mut self, command: &Command) -> Result<()> {
-        let outcome = self.state.apply(LogIndex(self.state.group.applied.0 + 1), command);
+        let outcome = self.state.apply_next(command);
         outcome.reply.map(drop).map_err(|why| anyhow!("the kernel rejected `{}`: {why:?}", command.kind()))
     }
 
@@ -98,10 +98,7 @@ impl Network {
     }
 
     pub(super) fn creation(&self) -> Result<Command> {
-        let mut settings =
-            Settings { members: 40_000, joins_round: 1_000_000, joins_group_round: 1_000_000, ..Settings::default() };
-        settings.set("checks.mode", "observe").map_err(|why| anyhow!("{why:?}"))?;
-        Ok(testing::create(testing::creation(founder().id(), settings, self.now_ms)))
+        Ok(testing::create(founding(self.now_ms)?.creation))
     }
 
     /// The settlement of the next round, in which all members are up.

@@ -203,7 +203,7 @@ fn start(
 ) -> Result<(Site, Process)> {
     let site = Site::new(dir, name);
     site.configure(role, &[to.grpc.to_string()]);
-    site.edit_config("[cluster]\n", &format!("[cluster]\nid = {:?}\n", SuperProcess::CLUSTER));
+    site.name_cluster(SuperProcess::CLUSTER);
     site.add_config(config);
 
     let rest = address(&site)?;

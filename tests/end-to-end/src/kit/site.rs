@@ -1,5 +1,6 @@
 //! Configures and starts nodes.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::slice::from_ref;
@@ -22,7 +23,11 @@ pub struct Site {
 impl Site {
     /// Creates the folder, without a config, and chooses addresses.
     pub fn new(parent: &Path, name: &str) -> Self {
-        let folder = parent.join(name);
+        Self::in_folder(parent.join(name), name)
+    }
+
+    /// Like [`Site::new`], in a folder with any name.
+    pub fn in_folder(folder: PathBuf, name: &str) -> Self {
         std::fs::create_dir_all(&folder).unwrap();
         Self { name: name.into(), folder, api: format!("http://{}", free_address()), grpc: free_address().to_string() }
     }
@@ -61,6 +66,16 @@ impl Site {
             "[node]\nrole = {role:?}\nname = {name:?}\n[listen]\n{grpc}rest = {rest:?}\n\
              [cluster]\nsupers = {supers:?}\n{follower}"
         ));
+    }
+
+    /// Adds the id of the cluster to the config.
+    pub fn name_cluster(&self, id: &str) {
+        self.edit_config("[cluster]\n", &format!("[cluster]\nid = {id:?}\n"));
+    }
+
+    /// The address of its API.
+    pub fn rest_address(&self) -> SocketAddr {
+        self.api.trim_start_matches("http://").parse().unwrap()
     }
 
     pub fn config(&self) -> String {

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::random::{Random, mix};
 use kernel::model::records::{Order, Record, SubmittedRecord, Validator};
-use kernel::testing::{self, PolicyUpload};
-use kernel::{Command, FeatureLevel, LogIndex, NodeId, Operation, Settings, State};
+use kernel::testing::{self};
+use kernel::{Command, NodeId, Operation, Settings, State};
 use net::keys::NodeKey;
 
 use crate::random::Draw as _;
@@ -59,12 +59,7 @@ impl Cluster {
         let settings = Settings { turn_ms: 500, handed_out: random.one_of(&[2, 8, 64]), ..Settings::default() };
         let validators: Vec<_> = (1..=[3, 4, 7, 1][seed as usize % 4]).map(ValidatorNode::new).collect();
         let founder = NodeId([200; 32]);
-        let mut commands = vec![
-            testing::create(testing::creation(founder, settings, START_MS)),
-            testing::start_term(1, founder, START_MS),
-            testing::raise_level(FeatureLevel::NEWEST, START_MS),
-        ];
-        commands.extend(PolicyUpload::native("sign").installation(&[0], START_MS));
+        let mut commands = testing::Founding::new(founder, settings, &["sign"], START_MS).commands();
         for node in validators.iter().map(|validator| validator.key.id()) {
             let row = Validator { node, name: String::new(), address: "a:1".into(), has_connected: false };
             commands.push(testing::operate(Operation::AddValidator(row), "", START_MS));
@@ -111,7 +106,7 @@ impl Cluster {
 
     /// Returns whether the kernel accepts the command.
     fn commit(&mut self, command: &Command) -> bool {
-        self.state.apply(LogIndex(self.state.group.applied.0 + 1), command).reply.is_ok()
+        self.state.apply_next(command).reply.is_ok()
     }
 
     fn step(&mut self) {

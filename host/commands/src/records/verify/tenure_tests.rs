@@ -21,6 +21,7 @@ use kernel::model::restore::Recovery;
 use kernel::model::rounds::Presence;
 use kernel::rules::points::statement::StatementTree;
 use kernel::rules::records::set_import::KeyConflict;
+use kernel::testing::Founding;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     ClusterId, Command, Feature, FeatureLevel, Genesis, LogIndex, NodeId, Operation, Restore, RoundId, Settings, State,
@@ -101,20 +102,15 @@ impl Cluster {
 
         let now_ms = cluster.now_ms;
         let founder = key(100).id();
-        cluster.apply(&testing::create(testing::creation(founder, Settings::default(), now_ms)));
-        cluster.apply(&testing::start_term(1, founder, now_ms));
-        cluster.apply(&testing::raise_level(level, now_ms));
-        for policy in ["sign", "flat", "strikes"] {
-            PolicyUpload::native(policy).installation(&[0], now_ms).iter().for_each(|command| cluster.apply(command));
-        }
+        let founding = Founding::new(founder, Settings::default(), &["sign", "flat", "strikes"], now_ms);
+        cluster.state = Founding { level, ..founding }.state();
         cluster.apply(&Command::Join(testing::join(key(101).id(), "member", now_ms)));
         cluster.toggle_validator(1);
         cluster
     }
 
     fn apply(&mut self, command: &Command) {
-        let index = LogIndex(self.state.group.applied.0 + 1);
-        self.state.apply(index, command).reply.unwrap();
+        self.state.apply_next(command).reply.unwrap();
     }
 
     fn directory(&self) -> Directory {

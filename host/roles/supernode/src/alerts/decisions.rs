@@ -212,12 +212,7 @@ mod tests {
     }
 
     fn cluster() -> State {
-        let mut state = State::default();
-        let create = testing::create(testing::creation(SUPER, Settings::default(), 0));
-        for command in [create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0)] {
-            state.apply(LogIndex(1), &command).reply.unwrap();
-        }
-        state
+        testing::Founding::new(SUPER, Settings::default(), &[], 0).state()
     }
 
     #[test]

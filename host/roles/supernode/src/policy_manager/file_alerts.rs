@@ -230,7 +230,7 @@ mod tests {
 
     use config::{Component, PolicySource};
     use kernel::model::settings::config_file::{FileEntry, FileReading};
-    use kernel::{AuthMethod, LogIndex, Operation, testing};
+    use kernel::{AuthMethod, Operation, testing};
 
     use super::super::config_file::FilePolicy;
     use super::super::pending::PendingChange;
@@ -254,7 +254,7 @@ mod tests {
                 reading.entries.insert(FileKey::Policy(slot), FileEntry { written: value.clone(), effective: value });
                 let mut report = testing::decision(Operation::ReadFile(Box::new(reading.clone())), "config file", 0);
                 report.by = AuthMethod::File;
-                state.apply(LogIndex(state.group.applied.0 + 1), &kernel::Command::Operate(report)).reply.unwrap();
+                state.apply_next(&kernel::Command::Operate(report)).reply.unwrap();
             }
 
             let policies = BTreeMap::from([(slot, FilePolicy { source, change, result, settings_version: 0 })]);

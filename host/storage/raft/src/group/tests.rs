@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use kernel::Reply;
-use rig::{Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote};
 use tokio::time::Duration;
 
+use crate::testing::{
+    self as rig, Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote,
+};
 use crate::{ChangeError, Group, GroupError, Lane, LogRetention, RefusalCode, StartError};
 
 mod addresses;
@@ -23,7 +25,6 @@ mod log;
 mod one;
 mod quorum_loss;
 mod repeat;
-pub(crate) mod rig;
 mod shared_commits;
 mod snapshots;
 mod tcp;

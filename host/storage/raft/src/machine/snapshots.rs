@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
     use crate::BlockingMode;
-    use crate::group::tests::rig::{Node, SuperSetup, in_time};
+    use crate::testing::{Node, SuperSetup, in_time};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn the_state_stays_readable_while_a_snapshot_is_installed() {

@@ -1,8 +1,6 @@
 //! Damaged commands and keyframes, as a validator or an audit may get them from a super. The single rows are fuzzed by
 //! [`crate::disk::encoding::check::round_trip`].
 
-use kernel::LogIndex;
-
 use super::payouts::{close, set_address};
 use super::player::Player;
 use super::{PLENTY, commit};
@@ -22,7 +20,7 @@ fn fuzz_commands_and_apply_them() {
 
     fuzz::check(commands.iter().map(|command| encode("t", command).unwrap()), |bytes| {
         let Ok(command) = decode("t", 0, bytes) else { return false };
-        drop(state.clone().apply(LogIndex(state.group.applied.0 + 1), &command));
+        drop(state.clone().apply_next(&command));
         true
     });
 }

@@ -8,7 +8,7 @@ use super::*;
 use crate::base::limits::FILE_VERSIONS;
 use crate::base::random::Random;
 use crate::model::policies::FaultKind;
-use crate::testing::{self, PolicyUpload};
+use crate::testing::{self, Founding, PolicyUpload};
 use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Genesis, Restore, Super};
 
@@ -36,9 +36,8 @@ impl Group {
     fn at_level(level: FeatureLevel, size: usize) -> Self {
         let mut world = World::default();
         (world.now_ms, world.term) = (START_MS, crate::Term(1));
-        world.apply(testing::create(testing::creation(super_of(0).node, Settings::default(), START_MS)));
-        world.apply(testing::start_term(1, super_of(0).node, START_MS));
-        world.raise_level(level);
+        let founding = Founding { level, ..Founding::new(super_of(0).node, Settings::default(), &[], START_MS) };
+        founding.commands().into_iter().for_each(|command| drop(world.apply(command)));
         Self { world, files: vec![1; size], release: 0 }
     }
 

@@ -143,10 +143,7 @@ fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
     hot.held_at = since;
 
     let lift = Operation::LiftPolicy { policy: policy(BANNING), since };
-    let reply = world
-        .state
-        .apply(crate::LogIndex(world.state.group.applied.0 + 1), &crate::testing::operate(lift, "wrong", world.now_ms))
-        .reply;
+    let reply = world.state.apply_next(&crate::testing::operate(lift, "wrong", world.now_ms)).reply;
     assert_eq!((reply, last_ban(&world)), (Ok(Reply::Changed { count: 1 }), None));
 }
 

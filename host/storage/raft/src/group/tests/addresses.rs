@@ -80,7 +80,7 @@ async fn a_group_elects_a_leader_after_all_its_supers_moved() {
     let mut nodes = Vec::new();
     for mut setup in setups {
         setup.host = format!("elsewhere-{}:7001", setup.n);
-        network.configured.lock().unwrap().insert(setup.key(), setup.address());
+        network.configured.lock().insert(setup.key(), setup.address());
         nodes.push(Node::start(&network, &setup, false).await);
     }
 

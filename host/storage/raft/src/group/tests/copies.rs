@@ -5,9 +5,9 @@ use std::sync::Arc;
 use store::lossy::{LossyDisk, Power};
 use store::{Disk, Exclusion};
 
-use super::rig::cluster;
 use super::*;
 use crate::group::Inner;
+use crate::testing::cluster;
 
 /// Disks that can be copied while they are in use.
 struct CopyableDisks {

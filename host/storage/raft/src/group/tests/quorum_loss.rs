@@ -57,7 +57,7 @@ async fn supers_on_different_continents_elect_a_leader_and_keep_it() {
 async fn one_slow_handshake_does_not_keep_a_super_distant() {
     let (network, nodes) = group(3).await;
     tokio::time::sleep(Duration::from_secs(3)).await;
-    network.round_trips.lock().unwrap().insert((nodes[0].key(), nodes[1].key()), Duration::from_millis(858));
+    network.round_trips.lock().insert((nodes[0].key(), nodes[1].key()), Duration::from_millis(858));
     assert!(nodes[0].group.distant_member().is_some());
 
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -84,7 +84,7 @@ async fn restarted_supers_take_a_dead_one_neither_for_reachable_nor_for_near() {
 
     for other in [second.key(), dead] {
         assert!(!first.group.has_measured_voters());
-        network.round_trips.lock().unwrap().insert((first.key(), other), Duration::from_millis(1));
+        network.round_trips.lock().insert((first.key(), other), Duration::from_millis(1));
     }
     assert!(first.group.has_measured_voters());
 }

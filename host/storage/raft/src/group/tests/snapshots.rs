@@ -16,7 +16,7 @@ async fn add_members(leader: &Node, numbers: std::ops::Range<u16>) {
 /// A leader with 100 members, and a learner whose snapshot is in flight. Each direction of that connection takes 10 s.
 async fn slow_transfer(retention: LogRetention) -> (Arc<TestNetwork>, Node, Node) {
     let network = Arc::new(TestNetwork::default());
-    *network.snapshot_delay.lock().unwrap() = Duration::from_secs(10);
+    *network.snapshot_delay.lock() = Duration::from_secs(10);
     let first =
         Node::start_with(&network, &SuperSetup::new(0), true, |options| options.log_retention = retention).await;
     add_members(&first, 0..100).await;
@@ -73,7 +73,7 @@ async fn a_slow_receiver_does_not_let_the_log_grow_without_limit() {
 async fn a_broken_transfer_is_repeated() {
     let (network, first, late) = slow_transfer(SHORT_LOG).await;
     let has_failure = || first.group.members().unwrap()[1].snapshot_failure.is_some();
-    *network.snapshot_delay.lock().unwrap() = Duration::ZERO;
+    *network.snapshot_delay.lock() = Duration::ZERO;
     late.isolate();
     until(has_failure).await;
 

@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 
 use kernel::NodeId;
-use rig::TestConnection;
 use store::{Disk, Replica, SpoolLocation};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -15,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
 use super::*;
+use crate::testing::TestConnection;
 use crate::{BlockingMode, Caller, Connecting, Connector, Io};
 
 /// Connects over TCP, and sends its own key first. Nothing proves the key, because these tests need no authentication.

@@ -51,7 +51,7 @@ fn a_sync_records_each_change_of_a_label_that_a_policy_reads() {
 
     let plan = state.plan_sync("mirrors", prepare(&rows(&["a http://a.org country=NZ", "b http://b.org score=2"])));
     let sync = testing::operate(Operation::ChangeList(plan.unwrap().parts().remove(0).into()), "", world.now_ms);
-    let writes = state.apply(crate::LogIndex(state.group.applied.0 + 1), &sync).writes;
+    let writes = state.apply_next(&sync).writes;
 
     let logged =
         |write| if let RowWrite::Change(row) = write { Some(format!("{}>{}", row.from, row.to)) } else { None };

@@ -1,14 +1,21 @@
 //! A group in one process: replicas connected by pipes that can be cut, on disks that outlive them.
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test that is set up wrongly may panic"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use kernel::{ClusterId, Command, CreateCluster, FeatureLevel, NodeId, Settings, Super, testing};
+use parking_lot::Mutex;
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex,
@@ -23,55 +30,60 @@ use wire::pb;
 
 use crate::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 
-/// A test that waits longer than this has failed.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// Small enough that a benchmark deletes old history, as a cluster does that has run for long.
+const HISTORY_BYTES: u64 = 64 << 20;
 
-pub(crate) async fn in_time<T>(future: impl Future<Output = T>) -> T {
+/// A test that waits longer than this has failed.
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub async fn in_time<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(TEST_TIMEOUT, future).await.expect("in time")
 }
 
 /// A usable key for each number.
-pub(crate) fn key(n: u8) -> NodeId {
+pub fn key(n: u8) -> NodeId {
     // Not every byte string is a valid key, so this tries several.
     (0..=255).find_map(|last| NodeId::checked([[n; 31].as_slice(), &[last]].concat().try_into().ok()?).ok()).unwrap()
 }
 
-pub(crate) fn cluster() -> ClusterId {
+pub fn cluster() -> ClusterId {
     testing::cluster_id()
 }
 
-/// The command with which a member joins; a different member for each number.
-pub(crate) fn join(n: u16) -> Command {
+/// A usable key for each member.
+pub fn member(n: u16) -> NodeId {
     let [a, b] = n.to_be_bytes();
-    let node = (0..=255).find_map(|last| {
-        let bytes = [[9, a, b].as_slice(), &[5; 28], &[last]].concat();
-        NodeId::checked(bytes.try_into().ok()?).ok()
-    });
-    Command::Join(testing::join(node.unwrap(), &format!("node-{n}"), 1))
+    let bytes = |last: u8| [[9, a, b].as_slice(), &[5; 28], &[last]].concat();
+    (0..=255).find_map(|last| NodeId::checked(bytes(last).try_into().ok()?).ok()).unwrap()
+}
+
+/// The command with which that member joins.
+pub fn join(n: u16) -> Command {
+    Command::Join(testing::join(member(n), &format!("node-{n}"), 1))
 }
 
 /// The network between replicas: pipes that can be cut and delayed.
 #[derive(Debug, Default)]
-pub(crate) struct TestNetwork {
+pub struct TestNetwork {
     listeners: Mutex<BTreeMap<String, (NodeId, mpsc::Sender<TestConnection>)>>,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     connections: Mutex<Vec<(NodeId, NodeId, Lane, CancellationToken)>>,
     delay: Mutex<Option<(NodeId, Duration)>>,
     /// What the latest connection from one replica to another has measured. The next one deletes it.
-    pub(crate) round_trips: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
+    pub round_trips: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
     /// Delays only the connections for snapshots.
-    pub(crate) snapshot_delay: Mutex<Duration>,
+    pub snapshot_delay: Mutex<Duration>,
     /// Replaces the short timeouts of these tests.
     timing: Option<Timing>,
     /// Addresses that the config files of all supers name.
-    pub(crate) configured: Mutex<BTreeMap<NodeId, String>>,
+    pub configured: Mutex<BTreeMap<NodeId, String>>,
 }
 
 impl TestNetwork {
     /// Breaks all connections between these two, and prevents new ones.
-    pub(crate) fn cut(&self, a: NodeId, b: NodeId) {
-        self.cut.lock().unwrap().extend([(a, b), (b, a)]);
-        self.connections.lock().unwrap().retain(|(from, to, _, closed)| {
+    pub fn cut(&self, a: NodeId, b: NodeId) {
+        self.cut.lock().extend([(a, b), (b, a)]);
+        self.connections.lock().retain(|(from, to, _, closed)| {
             let between = (*from, *to) == (a, b) || (*from, *to) == (b, a);
             if between {
                 closed.cancel();
@@ -81,25 +93,25 @@ impl TestNetwork {
     }
 
     /// Delays everything that this replica sends and receives, on open connections and on new ones.
-    pub(crate) fn set_delay(&self, node: NodeId, delay: Duration) {
-        *self.delay.lock().unwrap() = Some((node, delay));
+    pub fn set_delay(&self, node: NodeId, delay: Duration) {
+        *self.delay.lock() = Some((node, delay));
     }
 
     fn delay(&self, a: NodeId, b: NodeId, lane: Lane) -> Duration {
-        let snapshot_delay = *self.snapshot_delay.lock().unwrap();
+        let snapshot_delay = *self.snapshot_delay.lock();
         if lane == Lane::Snapshots && !snapshot_delay.is_zero() {
             return snapshot_delay;
         }
-        self.delay.lock().unwrap().filter(|(node, _)| [a, b].contains(node)).map_or(Duration::ZERO, |(_, delay)| delay)
+        self.delay.lock().filter(|(node, _)| [a, b].contains(node)).map_or(Duration::ZERO, |(_, delay)| delay)
     }
 
-    pub(crate) fn heal(&self) {
-        self.cut.lock().unwrap().clear();
+    pub fn heal(&self) {
+        self.cut.lock().clear();
     }
 
     /// Number of connections made to a replica for this purpose, without those that were cut.
-    pub(crate) fn count(&self, to: NodeId, purpose: Lane) -> usize {
-        self.connections.lock().unwrap().iter().filter(|(_, at, lane, _)| *at == to && *lane == purpose).count()
+    pub fn count(&self, to: NodeId, purpose: Lane) -> usize {
+        self.connections.lock().iter().filter(|(_, at, lane, _)| *at == to && *lane == purpose).count()
     }
 }
 
@@ -142,7 +154,7 @@ async fn copy_bytes(
 
 /// Connects one replica to the others.
 #[derive(Clone, Debug)]
-pub(crate) struct TestConnector {
+pub struct TestConnector {
     pub me: NodeId,
     pub network: Arc<TestNetwork>,
 }
@@ -153,19 +165,19 @@ impl Connector for TestConnector {
         let network = Arc::clone(&self.network);
         let to = to.clone();
         Box::pin(async move {
-            if network.cut.lock().unwrap().contains(&(me, to.key)) {
+            if network.cut.lock().contains(&(me, to.key)) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
-            let listener = network.listeners.lock().unwrap().get(&to.address).cloned();
+            let listener = network.listeners.lock().get(&to.address).cloned();
             let Some((_, sender)) = listener.filter(|(key, _)| *key == to.key) else {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             };
 
-            network.round_trips.lock().unwrap().remove(&(me, to.key));
+            network.round_trips.lock().remove(&(me, to.key));
             let (ours, a) = duplex(64 << 10);
             let (b, theirs) = duplex(64 << 10);
             let closed = CancellationToken::new();
-            network.connections.lock().unwrap().push((me, to.key, lane, closed.clone()));
+            network.connections.lock().push((me, to.key, lane, closed.clone()));
 
             let (from_a, to_a) = tokio::io::split(a);
             let (from_b, to_b) = tokio::io::split(b);
@@ -181,16 +193,16 @@ impl Connector for TestConnector {
     }
 
     fn addresses(&self, key: &NodeId) -> Vec<String> {
-        self.network.configured.lock().unwrap().get(key).cloned().into_iter().collect()
+        self.network.configured.lock().get(key).cloned().into_iter().collect()
     }
 
     fn round_trip(&self, key: &NodeId) -> Option<Duration> {
-        self.network.round_trips.lock().unwrap().get(&(self.me, *key)).copied()
+        self.network.round_trips.lock().get(&(self.me, *key)).copied()
     }
 }
 
 /// The server's end of a connection.
-pub(crate) struct TestConnection {
+pub struct TestConnection {
     pub caller: Caller,
     pub io: Box<dyn Io>,
 }
@@ -225,7 +237,7 @@ impl AsyncWrite for TestConnection {
 
 /// The supers in a node's config.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownSupers(pub BTreeSet<NodeId>);
+pub struct KnownSupers(pub BTreeSet<NodeId>);
 
 impl Roster for KnownSupers {
     fn admits(&self, key: &NodeId) -> bool {
@@ -235,7 +247,7 @@ impl Roster for KnownSupers {
 
 /// The number, the address and the disks of a super. They remain when it stops.
 #[derive(Clone, Debug)]
-pub(crate) struct SuperSetup {
+pub struct SuperSetup {
     pub n: u8,
     /// The host at which it is reached.
     pub host: String,
@@ -244,15 +256,15 @@ pub(crate) struct SuperSetup {
 }
 
 impl SuperSetup {
-    pub(crate) fn new(n: u8) -> Self {
+    pub fn new(n: u8) -> Self {
         Self { n, host: format!("super-{n}:7001"), log: Disk::memory(), state: Disk::memory() }
     }
 
-    pub(crate) fn key(&self) -> NodeId {
+    pub fn key(&self) -> NodeId {
         key(self.n)
     }
 
-    pub(crate) fn address(&self) -> String {
+    pub fn address(&self) -> String {
         self.host.clone()
     }
 }
@@ -264,17 +276,13 @@ const SHORT_TIMING: Timing = Timing {
     election_max: Duration::from_millis(600),
 };
 
-pub(crate) fn group_options(
-    setup: &SuperSetup,
-    connector: Arc<dyn Connector>,
-    may_create_cluster: bool,
-) -> GroupOptions {
+pub fn group_options(setup: &SuperSetup, connector: Arc<dyn Connector>, may_create_cluster: bool) -> GroupOptions {
     let founder = Super { node: setup.key(), name: format!("super-{}", setup.n), address: setup.address() };
     GroupOptions {
         key: setup.key(),
         address: setup.address(),
         log: setup.log.clone(),
-        store: Arc::new(Store::open(&setup.state, 64 << 20).unwrap()),
+        store: Arc::new(Store::open(&setup.state, HISTORY_BYTES).unwrap()),
         spool_location: SpoolLocation::memory(),
         connector,
         roster: Arc::new(KnownSupers((0..8).map(key).collect())),
@@ -288,7 +296,7 @@ pub(crate) fn group_options(
 }
 
 /// Opens a replica. A cluster that it creates starts at the newest feature level.
-pub(crate) async fn open_group(options: GroupOptions, clock: Arc<dyn crate::WallClock>) -> Group {
+pub async fn open_group(options: GroupOptions, clock: Arc<dyn crate::WallClock>) -> Group {
     let is_empty = !options.store.load().unwrap().is_created();
     let group = in_time(Group::open_with_clock(options, clock)).await.unwrap();
     if is_empty && group.leadership().borrow().ready {
@@ -298,7 +306,7 @@ pub(crate) async fn open_group(options: GroupOptions, clock: Arc<dyn crate::Wall
 }
 
 /// A running super.
-pub(crate) struct Node {
+pub struct Node {
     pub setup: SuperSetup,
     pub group: Group,
     network: Arc<TestNetwork>,
@@ -306,11 +314,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) async fn start(network: &Arc<TestNetwork>, setup: &SuperSetup, may_create_cluster: bool) -> Self {
+    pub async fn start(network: &Arc<TestNetwork>, setup: &SuperSetup, may_create_cluster: bool) -> Self {
         Self::start_with(network, setup, may_create_cluster, |_| {}).await
     }
 
-    pub(crate) async fn start_with(
+    pub async fn start_with(
         network: &Arc<TestNetwork>,
         setup: &SuperSetup,
         may_create_cluster: bool,
@@ -319,7 +327,7 @@ impl Node {
         Self::start_with_clock(network, setup, may_create_cluster, change, Arc::new(crate::time::SystemClock)).await
     }
 
-    pub(crate) async fn start_with_clock(
+    pub async fn start_with_clock(
         network: &Arc<TestNetwork>,
         setup: &SuperSetup,
         may_create_cluster: bool,
@@ -332,7 +340,7 @@ impl Node {
         let group = open_group(options, clock).await;
 
         let (listener, pipes) = mpsc::channel(64);
-        network.listeners.lock().unwrap().insert(setup.address(), (setup.key(), listener));
+        network.listeners.lock().insert(setup.address(), (setup.key(), listener));
         let incoming = ReceiverStream::new(pipes);
         let incoming = tokio_stream::StreamExt::map(incoming, Ok::<_, io::Error>);
         let server = Server::builder().add_service(group.server()).serve_with_incoming(incoming);
@@ -343,18 +351,18 @@ impl Node {
         Self { setup: setup.clone(), group, network: Arc::clone(network), serving }
     }
 
-    pub(crate) fn key(&self) -> NodeId {
+    pub fn key(&self) -> NodeId {
         self.setup.key()
     }
 
     /// Cuts all its connections, and prevents new ones.
-    pub(crate) fn isolate(&self) {
+    pub fn isolate(&self) {
         (0..8).map(key).filter(|other| *other != self.key()).for_each(|other| self.network.cut(self.key(), other));
     }
 
     fn disconnect(&self) {
-        self.network.listeners.lock().unwrap().remove(&self.setup.address());
-        self.network.connections.lock().unwrap().retain(|(from, to, _, closed)| {
+        self.network.listeners.lock().remove(&self.setup.address());
+        self.network.connections.lock().retain(|(from, to, _, closed)| {
             let ours = *from == self.key() || *to == self.key();
             if ours {
                 closed.cancel();
@@ -365,25 +373,25 @@ impl Node {
     }
 
     /// Stops as after `kill -9`.
-    pub(crate) async fn kill(self) -> SuperSetup {
+    pub async fn kill(self) -> SuperSetup {
         self.disconnect();
         in_time(self.group.kill()).await;
         self.setup.clone()
     }
 
     /// Stops gracefully.
-    pub(crate) async fn stop(self) -> SuperSetup {
+    pub async fn stop(self) -> SuperSetup {
         in_time(self.group.stop(Duration::from_secs(10))).await;
         self.disconnect();
         self.setup.clone()
     }
 
-    pub(crate) fn members(&self) -> usize {
+    pub fn members(&self) -> usize {
         self.group.read(|state| state.members.len())
     }
 
     /// Waits until its state has this number of members.
-    pub(crate) async fn wait_for_members(&self, members: usize) {
+    pub async fn wait_for_members(&self, members: usize) {
         let mut applied = self.group.applied();
         in_time(async {
             while self.members() < members {
@@ -396,11 +404,11 @@ impl Node {
 }
 
 /// A group with this number of voters, the first of which leads.
-pub(crate) async fn group(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
+pub async fn group(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
     group_on(Arc::default(), voters).await
 }
 
-pub(crate) async fn group_with_default_timing(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
+pub async fn group_with_default_timing(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
     group_on(Arc::new(TestNetwork { timing: Some(Timing::default()), ..TestNetwork::default() }), voters).await
 }
 
@@ -415,14 +423,14 @@ async fn group_on(network: Arc<TestNetwork>, voters: u8) -> (Arc<TestNetwork>, V
 }
 
 /// Adds and promotes a super.
-pub(crate) async fn add_voter(leader: &Node, node: &Node) {
+pub async fn add_voter(leader: &Node, node: &Node) {
     in_time(leader.group.add(node.key(), node.setup.address())).await.unwrap();
     in_time(node.group.wait_until_joined()).await.unwrap();
     promote(leader, node.key()).await;
 }
 
 /// Promotes a super as soon as it has caught up.
-pub(crate) async fn promote(leader: &Node, key: NodeId) {
+pub async fn promote(leader: &Node, key: NodeId) {
     use crate::RefusalCode::{NotCaughtUp, Quorum, Unreachable};
     in_time(async {
         loop {
@@ -441,7 +449,7 @@ pub(crate) async fn promote(leader: &Node, key: NodeId) {
 }
 
 /// Waits until one of these supers leads, and returns its position.
-pub(crate) async fn leader(nodes: &[Node]) -> usize {
+pub async fn leader(nodes: &[Node]) -> usize {
     in_time(async {
         let mut watches: Vec<_> = nodes.iter().map(|node| node.group.leadership()).collect();
         loop {
@@ -455,18 +463,18 @@ pub(crate) async fn leader(nodes: &[Node]) -> usize {
     .await
 }
 
-pub(crate) fn connector(network: &Arc<TestNetwork>, setup: &SuperSetup) -> Arc<dyn Connector> {
+pub fn connector(network: &Arc<TestNetwork>, setup: &SuperSetup) -> Arc<dyn Connector> {
     Arc::new(TestConnector { me: setup.key(), network: Arc::clone(network) })
 }
 
 /// The route of a sender that names this level, and is not fenced.
-pub(crate) fn route(from: u64, to: u64, level: FeatureLevel) -> pb::Route {
+pub fn route(from: u64, to: u64, level: FeatureLevel) -> pb::Route {
     let incarnation = u64::from_be_bytes(*cluster().genesis.0.first_chunk().unwrap());
     pb::Route { from, to, incarnation, level: level.0, fenced_to: None }
 }
 
 /// Sends a vote request with the key of the super `by`, and returns whether the vote was granted.
-pub(crate) async fn request_vote(
+pub async fn request_vote(
     network: &Arc<TestNetwork>,
     by: u8,
     of: &Node,
