@@ -1,6 +1,6 @@
 //! The payloads that the owner of a key signs, and sends in an [`Envelope`].
 //!
-//! Clients write these types. Only [`kernel::signed_requests`](kernel::model::access::signed) decides what a payload means, because every replica must agree.
+//! Clients write these types. Only [`kernel::model::access::signed`] decides what a payload means, because every replica must agree.
 
 use std::ops::RangeInclusive;
 

@@ -49,7 +49,7 @@ impl State {
         let record_facts = self.record_facts();
         let before = self.group.cluster.genesis;
         let founder = SeatRow::new(Seat(0), restore.founder.clone(), self.rounds.settled.next());
-        self.group.found_again(restore.genesis, founder);
+        self.group.create_again(restore.genesis, founder);
 
         let level_before = self.settings.set_level(self.settings.level.max(restore.level));
         self.restart_high_sequences(level_before);

@@ -1,8 +1,10 @@
 //! The replicated state. It has one [`Part`] for each subject, and no part imports another.
 //!
-//! Any code may read a part. A rule changes it only through the methods in its file, which name what happens, such as
-//! `ledger.charge`. Methods that end in `_mut` hand out a whole row, and only the subject that owns the row calls them.
-//! Each [`table`] records its changed rows, and `apply` hands them to the store.
+//! Any code may read a part. A rule changes a part only through the methods in the part's file, which name what happens,
+//! such as `ledger.charge`.
+//! Methods that end in `_mut` hand out a whole row, and only the subject that owns the row calls them.
+//! Each [`table`] records its changed rows, and `apply` hands them to the store. `queries` has the reads that need
+//! several parts.
 
 use core::ops::Deref;
 

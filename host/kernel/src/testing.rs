@@ -40,14 +40,14 @@ pub fn creation(founder: NodeId, settings: Settings, now_ms: u64) -> CreateClust
 
 /// How a cluster of one super begins. Every harness without I/O starts with this.
 #[derive(Clone, Debug)]
-pub struct Founding {
+pub struct ClusterSetup {
     pub creation: CreateCluster,
     pub level: FeatureLevel,
     /// The policies that become active first.
     pub policies: Vec<PolicyUpload>,
 }
 
-impl Founding {
+impl ClusterSetup {
     /// The cluster `lab` at the newest level, with the [`NativePolicy`] of each text.
     pub fn new(founder: NodeId, settings: Settings, policies: &[&str], now_ms: u64) -> Self {
         let policies = policies.iter().map(|text| PolicyUpload::native(text)).collect();

@@ -5,6 +5,8 @@ use std::any::Any;
 use std::sync::{Arc, LazyLock};
 
 use api::directory::Directory;
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::settings::PageView;
 use api::status::{Check, Status};
@@ -54,32 +56,32 @@ impl RoleApi for SuperApi {
 
     fn links(&self) -> &'static [&'static str] {
         &[
-            "/v1/status",
-            "/v1/followers/queue",
-            "/v1/nodes",
-            "/v1/outages",
-            "/v1/lists",
-            "/v1/pool",
-            "/v1/rewards",
-            "/v1/payouts",
-            "/v1/forecast",
-            "/v1/bans",
-            "/v1/objections",
-            "/v1/maintenance",
-            "/v1/rounds",
-            "/v1/policies",
-            "/v1/approvers",
-            "/v1/settings",
-            "/v1/changes",
-            "/v1/validators",
-            "/v1/statements",
-            "/v1/records",
-            "/v1/directory",
-            "/v1/events",
-            "/v1/problems",
-            "/readyz",
-            "/metrics",
-            "/openapi.json",
+            op::Status::PATH,
+            op::Queue::PATH,
+            op::Nodes::PATH,
+            op::Outages::PATH,
+            op::Lists::PATH,
+            op::Pool::PATH,
+            op::Rewards::PATH,
+            op::Payouts::PATH,
+            op::NetworkForecast::PATH,
+            op::Bans::PATH,
+            op::Objections::PATH,
+            op::Maintenance::PATH,
+            op::Rounds::PATH,
+            op::Policies::PATH,
+            op::Approvers::PATH,
+            op::Settings::PATH,
+            op::Changes::PATH,
+            op::Validators::PATH,
+            op::Statements::PATH,
+            op::Records::PATH,
+            op::Directory::PATH,
+            op::Events::PATH,
+            op::Problems::PATH,
+            op::Readyz::PATH,
+            op::Metrics::PATH,
+            op::Description::PATH,
         ]
     }
 

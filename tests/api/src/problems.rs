@@ -2,7 +2,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::operation::Right;
+use api::op;
+use api::operation::{Operation as _, Right};
 use axum::body::{Body, Bytes};
 use axum::http::{Method, Request, StatusCode};
 use kernel::base::envelope::CLAIM_TYPE;
@@ -139,7 +140,7 @@ async fn staging_outlasts_the_timeout_of_other_requests() {
     let compiled = Arc::new(tokio::sync::Notify::new());
     let compiler = Arc::clone(&compiled);
     let mut routes = Routes::default();
-    routes.add(Method::POST, rest::serve::STAGE_ROUTE, Right::Public, move || async move { compiler.notified().await });
+    routes.add(Method::POST, op::Stage::PATH, Right::Public, move || async move { compiler.notified().await });
     routes.add(Method::GET, "/never", Right::Public, std::future::pending::<&'static str>);
     let router = rest::serve::router(routes, &rig.app);
     let stage = ask(&router, Request::post("/v1/policies/ban").body(Body::empty()).unwrap());

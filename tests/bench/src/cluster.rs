@@ -7,7 +7,7 @@ use kernel::model::policies::{LimitSettings, Slot};
 use kernel::model::rounds::partial::rtt_code;
 use kernel::model::rounds::{GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact};
 use kernel::rules::rounds::calls::DecisionInputs;
-use kernel::testing::{self, Founding, PolicyUpload};
+use kernel::testing::{self, ClusterSetup, PolicyUpload};
 use kernel::{
     AuthMethod, ClusterId, Command, Digest, Entry, FeatureLevel, Genesis, Ip, Join, NodeId, RowWrite, Seat, Settings,
     Signature, State,
@@ -111,10 +111,10 @@ impl BenchCluster {
             joins_group_round: 1_000_000,
             ..settings
         };
-        let mut founding =
-            Founding { level, policies: policies.into(), ..Founding::new(founder, settings, &[], now_ms) };
-        founding.creation.cluster = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
-        founding.commands().into_iter().try_for_each(|command| cluster.apply(command))?;
+        let mut setup =
+            ClusterSetup { level, policies: policies.into(), ..ClusterSetup::new(founder, settings, &[], now_ms) };
+        setup.creation.cluster = ClusterId { id: "bench".into(), genesis: Genesis([1; 16]) };
+        setup.commands().into_iter().try_for_each(|command| cluster.apply(command))?;
 
         for number in 0..members {
             cluster.apply(Command::Join(join(number, now_ms)))?;

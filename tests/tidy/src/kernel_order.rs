@@ -157,6 +157,11 @@ fn only_its_own_subject_changes_a_row_directly() {
     for (file, text) in kernel_code().into_iter().filter(|(file, _)| first_word(file) != "state") {
         let own = state_methods(&text).map(|block| unbroken(block).replace("self.", "state."));
         let text = own.chain([unbroken(&text)]).collect::<String>();
+        for rest in
+            text.split("state.").skip(1).filter(|rest| rest.split_at(first_word(rest).len()).1.starts_with(" = "))
+        {
+            findings.push(format!("{file} replaces state.{}: that would record no changed row", first_word(rest)));
+        }
         for (part, writers) in WRITERS {
             let is_writer = writers.iter().any(|writer| file.starts_with(writer));
             if !is_writer && words_after(&text, &format!("state.{part}.")).any(|method| method.ends_with("_mut")) {
@@ -170,8 +175,14 @@ fn only_its_own_subject_changes_a_row_directly() {
 #[test]
 fn only_the_ledger_moves_the_points_of_a_member() {
     for (file, text) in kernel_code().into_iter().filter(|(file, _)| file != "state/points") {
-        for assignment in ["hot.earned = ", "hot.claimed = ", "hot.earned.0 = ", "hot.claimed.0 = "] {
-            assert!(!text.contains(assignment), "{file} has `{assignment}`: use a method of state.ledger");
+        for field in ["hot.earned", "hot.claimed"] {
+            for (at, _) in text.match_indices(field) {
+                let (before, after) = text.split_at(at);
+                let is_borrowed =
+                    before.trim_end_matches(|sign: char| !sign.is_whitespace() && sign != '(').ends_with("&mut ");
+                let is_assigned = after.split_whitespace().nth(1).is_some_and(|sign| ["=", "+=", "-="].contains(&sign));
+                assert!(!is_borrowed && !is_assigned, "{file} changes {field}: use a method of state.ledger");
+            }
         }
     }
 }

@@ -14,7 +14,7 @@ const KINDS: [ChangeKind; 3] = [ChangeKind::Activation, ChangeKind::Rollback, Ch
 /// An activation or a rollback, as it was scheduled. It may have been cancelled since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicySwitch {
-    /// Digest of the policy that was active then, or [`kernel::policies::NEUTRAL`](kernel::rules::policies::NEUTRAL).
+    /// Digest of the policy that was active then, or [`kernel::rules::policies::NEUTRAL`].
     pub from: String,
     pub to: String,
     /// The first round of the new policy.

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::ops::{Deref, DerefMut};
 
-/// Notes that are equal to all others.
+/// Any two of these are equal, whatever they contain.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Marks<T>(pub(crate) T);
 

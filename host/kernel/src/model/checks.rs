@@ -4,9 +4,9 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-pub mod certificate;
 pub mod damping;
 pub mod exchange;
+pub mod expiry;
 pub mod failure;
 pub mod finding;
 pub mod instructions;
@@ -17,9 +17,9 @@ pub mod result;
 pub mod service;
 pub mod spot;
 
-pub use certificate::{CertificateChange, CertificateKind, ExpiringCertificate, Expiry};
 pub use damping::Damping;
 pub use exchange::{Grades, Reply, Request, Seed, Transport};
+pub use expiry::{CertificateChange, CertificateKind, ExpiringCertificate, Expiry};
 pub use failure::{CommonCause, Failure, UsualTimes};
 pub use instructions::{Instructions, NotFollowed, Redirects};
 pub use ipv6::Ipv6Results;

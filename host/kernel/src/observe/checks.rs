@@ -18,8 +18,8 @@ use crate::model::checks::CheckMode;
 use crate::model::policies::{PolicyRow, Slot};
 
 pub(crate) mod addresses;
-pub mod certificate;
 pub mod common_cause;
+pub mod expiry;
 pub mod exposure;
 pub mod files;
 pub mod filter;

@@ -24,8 +24,8 @@ use crate::model::policies::{Fault, PolicyRow, ScheduledActivation, Slot};
 use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{
-    Amount, Answer, Claim, Command, Digest, Effects, LogIndex, Mode, NodeId, Operation, Outcome, Points, Rejection,
-    RoundId, RoundRecord, RowWrite, Settings, Settle, SlotDecision, Standing, State,
+    Amount, Answer, Claim, Command, Digest, LogIndex, NodeId, Operation, Outcome, Points, Rejection, RoundId,
+    RoundRecord, RowWrite, Settings, Settle, SlotDecision, Standing, State,
 };
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -320,14 +320,12 @@ impl Shadow {
     ) {
         match (&real.reply, command) {
             (Ok(_), Command::Claim(claim)) => match self.limit_claim(claim) {
-                Some(claim) => {
-                    drop(self.simulated.execute(Effects::new(index, Mode::Simulated), &Command::Claim(claim)))
-                }
+                Some(claim) => drop(self.simulated.simulate(index, &Command::Claim(claim))),
                 None => self.follow_rejection(index),
             },
             // An over-claim is rejected, but costs a penalty that depends on the state.
             (Ok(_), _) | (Err(Rejection::Overclaim { .. }), _) => {
-                self.simulated.execute(Effects::new(index, Mode::Simulated), command);
+                self.simulated.simulate(index, command);
                 self.mirror_objection(command);
                 self.mirror_schedules(scheduled);
             }
@@ -460,9 +458,7 @@ impl Shadow {
                 let terms = Terms { class: real.profile.class, owner: real.owner_key(), endpoint: None };
                 self.simulated.simulate_operator(Operation::Admit { node: *node, terms });
             }
-            let _ = self
-                .simulated
-                .execute(Effects::new(index, Mode::Simulated), &Command::Join(real.join(*node, settle.now_ms)));
+            let _ = self.simulated.simulate(index, &Command::Join(real.join(*node, settle.now_ms)));
         }
     }
 

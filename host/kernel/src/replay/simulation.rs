@@ -41,6 +41,11 @@ pub(crate) struct NextRound {
 }
 
 impl State {
+    /// Executes a command without its signatures, and records no rows.
+    pub(super) fn simulate(&mut self, index: LogIndex, command: &Command) -> Outcome {
+        self.execute(Effects::new(index, Mode::Simulated), command)
+    }
+
     /// Applies a command of history. The state changes as in [`State::apply`], but the outcome must not be stored,
     /// because its writes are incomplete.
     pub fn replay(&mut self, index: LogIndex, command: &Command) -> Outcome {
@@ -117,7 +122,7 @@ impl State {
         }
 
         let settle = decide(DecisionInputs::gather(self, report, Vec::new(), now_ms).simulated(seed));
-        let outcome = self.execute(Effects::new(index, Mode::Simulated), &Command::Settle(Box::new(settle)));
+        let outcome = self.simulate(index, &Command::Settle(Box::new(settle)));
         if rules.accepts && self.slot(Slot::Ban).row.has_held_moves {
             self.simulate_operator(Operation::AcceptMoves(Slot::Ban));
         }
@@ -132,7 +137,7 @@ impl State {
             operation,
             author: None,
         };
-        self.execute(Effects::new(self.group.applied, Mode::Simulated), &Command::Operate(operate));
+        self.simulate(self.group.applied, &Command::Operate(operate));
     }
 }
 

@@ -1,11 +1,14 @@
-//! Payouts wait while there is a sign of history that the cluster lacks, because that history may have paid the same points.
+//! Payouts wait while there is evidence of history that the cluster lacks, because that history may have paid the same points.
 //!
-//! A restore is such a sign, and so is a super that it has kept and that has not rejoined. An admin's confirmation ends
+//! A restore is such evidence, and so is a super that it has kept and that has not rejoined. An admin's confirmation ends
 //! that hold.
 //!
 //! A validator that is ahead shows *lost history*, as after the return of an old disk. Only a restore ends that hold,
 //! because only a new incarnation has unused numbers for rounds and records. A validator's word holds payouts. Records
 //! stop too if it has the certificate of a batch that the cluster lacks.
+//!
+//! So a validator gives one of three kinds of evidence: a later round, another incarnation, or such a certificate. The
+//! last two name the round 0. [`State::check_hold`] decides whether payouts wait.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +37,7 @@ impl State {
     }
 
     /// Whether a validator's report of rounds up to `checked` would tell the cluster something new.
-    pub fn is_new_sign(&self, validator: &NodeId, checked: RoundId) -> bool {
+    pub fn is_new_evidence(&self, validator: &NodeId, checked: RoundId) -> bool {
         let is_known = |known: &MissingRounds| known.is_like(validator, checked) && checked <= known.checked;
         self.has(Feature::MissingHistory)
             && self.records.validators.get(validator).is_some()
@@ -47,20 +50,20 @@ impl State {
         checked > self.rounds.settled && all.any(|known| known.validator == *validator && checked <= known.checked)
     }
 
-    /// The sign in the hello of a validator that names another incarnation. A validator that has worked for this one leaves
+    /// The evidence in the hello of a validator that names another incarnation. A validator that has worked for this one leaves
     /// it only for a restore. One that has never connected comes from an unrelated cluster of the same name.
-    pub fn sign_in_hello(&self, validator: NodeId, named: &ClusterId, now_ms: u64) -> Option<ValidatorAhead> {
+    pub fn evidence_in_hello(&self, validator: NodeId, named: &ClusterId, now_ms: u64) -> Option<ValidatorAhead> {
         let mut known = self.log_ends().map(|end| end.genesis).chain(self.ancestors().iter().copied());
         let is_unknown = named.id == self.group.cluster.id && !known.any(|genesis| genesis == named.genesis);
         let has_connected = self.records.validators.get(&validator).is_some_and(|row| row.has_connected);
 
         let checked = RoundId(0);
-        let is_sign = is_unknown && has_connected && self.is_new_sign(&validator, checked);
-        is_sign.then_some(ValidatorAhead { validator, checked, is_replaced: true, now_ms, certificate: None })
+        let is_evidence = is_unknown && has_connected && self.is_new_evidence(&validator, checked);
+        is_evidence.then_some(ValidatorAhead { validator, checked, is_replaced: true, now_ms, certificate: None })
     }
 
-    /// The sign in the certificate of the newest batch that a validator stores.
-    pub fn sign_in_certificate(
+    /// The evidence in the certificate of the newest batch that a validator stores.
+    pub fn evidence_in_certificate(
         &self,
         validator: NodeId,
         certificate: &Certificate,
@@ -88,7 +91,7 @@ impl State {
         // The proposing super may not have applied all rounds and batches. This command follows them.
         let is_new = match &ahead.certificate {
             Some(certificate) => self.is_new_proof(certificate),
-            None => (is_replaced || checked > settled) && self.is_new_sign(&validator, checked),
+            None => (is_replaced || checked > settled) && self.is_new_evidence(&validator, checked),
         };
         if !is_new {
             return Ok(Reply::Changed { count: 0 });
@@ -230,20 +233,20 @@ mod tests {
         restored.start_restored();
         restored.operate("", Operation::ConfirmRestore).reply.unwrap();
         connect(&mut restored);
-        assert_eq!(restored.state.sign_in_hello(node("V"), &old.state.group.cluster, 0), None);
+        assert_eq!(restored.state.evidence_in_hello(node("V"), &old.state.group.cluster, 0), None);
 
         let later = &restored.state.group.cluster;
-        assert_eq!(old.state.sign_in_hello(node("stranger"), later, 0), None);
-        let sign = old.state.sign_in_hello(node("V"), later, old.now_ms).unwrap();
+        assert_eq!(old.state.evidence_in_hello(node("stranger"), later, 0), None);
+        let sign = old.state.evidence_in_hello(node("V"), later, old.now_ms).unwrap();
         old.apply(Command::ValidatorAhead(sign)).reply.unwrap();
-        assert!(old.state.holds_payouts() && old.state.sign_in_hello(node("V"), later, 0).is_none());
+        assert!(old.state.holds_payouts() && old.state.evidence_in_hello(node("V"), later, 0).is_none());
     }
 
     #[test]
     fn a_validator_of_an_unrelated_cluster_with_the_same_name_is_no_sign() {
         let world = cluster();
         let unrelated = ClusterId { genesis: Genesis([77; 16]), ..world.state.group.cluster.clone() };
-        assert_eq!(world.state.sign_in_hello(node("V"), &unrelated, 0), None);
+        assert_eq!(world.state.evidence_in_hello(node("V"), &unrelated, 0), None);
     }
 
     #[test]

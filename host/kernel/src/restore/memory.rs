@@ -3,7 +3,7 @@
 //! A reward policy can store credit, and pay it later. With newer points and the backup's memory, it would pay that credit
 //! again. So the memories of the surviving files replace those of the backup, the present one and all saved ones.
 //!
-//! The backup's policy stays active. If the files had another one, the memories change hands as in a rollback.
+//! The backup's policy stays active. If the files had another one, the memories move between the policies as in a rollback.
 //!
 //! Invariant: the active policy goes on with the present memory of the files, or the report names a memory as lost.
 
@@ -15,7 +15,10 @@ use crate::model::restore::memory::name_of;
 use crate::model::restore::{Difference, MemoryBlock, MemoryLayouts, Recovery, Subject};
 use crate::rules::policies::IncomingMemory;
 
-/// The steps that give `now` the reward memories of `later`, and the losses. Both states must have their final members.
+/// The steps that give `now` the reward memories of `later`, and the losses.
+///
+/// `now` is the restored state, `backup` the state in the backup, and `later` the one in the surviving files. `now` and
+/// `later` must have their final members.
 pub(super) fn plan(now: &State, backup: &State, later: &State) -> (Vec<Recovery>, Vec<Difference>) {
     let all_names: BTreeSet<String> = [now, later].into_iter().flat_map(State::reward_memory_names).collect();
     if all_names.is_empty() {

@@ -1,6 +1,6 @@
 //! What the results of checks change: a member's failures, its certificate's warning, and its place in the [`pool`].
 
-pub mod certificate;
+pub mod expiry;
 pub(crate) mod finding;
 pub mod pool;
 pub mod pool_basis;

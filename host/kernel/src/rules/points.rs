@@ -1,10 +1,13 @@
-//! Accounts and their balances: the [`ledger`], payments by operators ([`compensate`]), [`payout`]s to an [`address`](crate::model::points::address)
-//! with their [`amounts`](crate::model::points::amounts), and signed [`statement`]s.
+//! Points: integers in double-entry accounts whose sum is always zero. See `protocol.md#points`.
+//!
+//! `treasury` issues points and takes them back; it is the only account that may be below zero. `earned:<node>` holds a
+//! member's unclaimed points, and `wallet:<key>` the claimed ones. `paid` holds the points of all payouts.
 
+pub mod claims;
 pub mod compensate;
-pub mod ledger;
 pub mod payout;
 pub mod receipts;
 pub mod recovery;
 pub mod statement;
+mod transfers;
 mod wallets;

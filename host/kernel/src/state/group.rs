@@ -31,13 +31,13 @@ impl Group {
 }
 
 impl Part<Group> {
-    pub(crate) fn found(&mut self, cluster: ClusterId, founder: SeatRow) {
+    pub(crate) fn create(&mut self, cluster: ClusterId, founder: SeatRow) {
         self.0.cluster = cluster;
         self.0.seats = vec![founder];
     }
 
     /// Begins the next incarnation, whose only super is the one that restores the backup.
-    pub(crate) fn found_again(&mut self, genesis: Genesis, founder: SeatRow) {
+    pub(crate) fn create_again(&mut self, genesis: Genesis, founder: SeatRow) {
         self.0.cluster.genesis = genesis;
         self.0.leader = None;
         self.0.removed_seats.clear();

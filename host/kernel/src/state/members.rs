@@ -20,7 +20,7 @@ use crate::{Ip, MemberNumber, NodeId};
 mod changes;
 mod index;
 
-/// It dereferences to the members by key.
+/// It can be read as the map of the members by key.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Members {
     /// All known members, by key.
@@ -148,18 +148,30 @@ impl Part<Members> {
         self.0.queue = queue.into();
     }
 
-    /// Counts a member that enters the queue, or with -1 takes that back.
-    pub(crate) const fn count_join(&mut self, change: i32) {
-        self.0.joins = self.0.joins.saturating_add_signed(change);
+    /// Counts a member that enters the queue.
+    pub(crate) const fn note_join(&mut self) {
+        self.0.joins = self.0.joins.saturating_add(1);
     }
 
-    /// The same for the member's network group.
-    pub(crate) fn count_group_join(&mut self, index: u32, change: i32) {
+    /// Counts a join in the network group with this index.
+    pub(crate) fn note_group_join(&mut self, index: u32) {
         match self.0.group_joins.iter_mut().find(|(group, _)| *group == index) {
-            Some((_, joins)) => *joins = joins.saturating_add_signed(change),
-            None if change > 0 => self.0.group_joins.push((index, change.unsigned_abs())),
-            None => {}
+            Some((_, joins)) => *joins = joins.saturating_add(1),
+            None => self.0.group_joins.push((index, 1)),
         }
+    }
+
+    /// Takes back both counts of a member in the network group with this index.
+    pub(crate) fn undo_join(&mut self, index: u32) {
+        self.0.joins = self.0.joins.saturating_sub(1);
+        if let Some((_, joins)) = self.0.group_joins.iter_mut().find(|(group, _)| *group == index) {
+            *joins = joins.saturating_sub(1);
+        }
+    }
+
+    /// For a simulation whose first members have entered the queue without a settlement.
+    pub(crate) const fn count_all_as_entered(&mut self) {
+        self.0.joins = 0;
     }
 
     pub(crate) fn forget_joins(&mut self) {

@@ -1,4 +1,5 @@
-//! The ledger, which alone moves points. A member's earned points lie in its row, so their methods take that row.
+//! The ledger, which alone moves points. A member's earned points lie in [`Hot`], the part of its row that rounds change,
+//! so their methods take that.
 //!
 //! Invariant: the sum of all accounts is zero. The callers check that an account covers what leaves it.
 
@@ -143,6 +144,7 @@ impl Part<Ledger> {
 
 /// Payouts. The balance of the account `paid` is the sum of their summaries.
 impl Part<Ledger> {
+    /// Paid points count as claimed, so that a payout does not lower the member's total.
     pub(crate) fn pay_out(&self, hot: &mut Hot, points: Points) {
         hot.earned = hot.earned.minus(points);
         hot.claimed = hot.claimed.plus(points);

@@ -13,7 +13,7 @@ use crate::{Digest, Effects, NodeId, PolicyUsage, RoundId, RowWrite, Seat};
 mod memory;
 mod uploads;
 
-/// It dereferences to the policies by digest.
+/// It can be read as the map of the policies by digest.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Policies {
     /// Policies that are staged or in use.
@@ -66,7 +66,7 @@ impl Policies {
         }
     }
 
-    /// This records no change.
+    /// The slot, for a change that need not be stored.
     pub const fn unmarked_slot(&mut self, slot: Slot) -> &mut SlotState {
         let [reward, ban, signing, check] = &mut self.slots;
         match slot {

@@ -145,7 +145,7 @@ impl Part<Records> {
         before
     }
 
-    /// Begins an incarnation, which numbers its records anew and has no validators yet. The authors keep their counts.
+    /// Begins an incarnation, which numbers its records from the start and has no validators yet. The authors keep their counts.
     pub(crate) fn reset(&mut self) {
         self.0.batches.remove_if(|_, _| true);
         self.0.contents.remove_if(|_, _| true);

@@ -10,7 +10,8 @@ pub struct Restores {
     pub last_backup_ms: Option<u64>,
     /// Set if the cluster was restored from a backup.
     pub history: Option<RestoreHistory>,
-    /// At most two for each validator, and one proof; `None` if none has reported any, as always before `Feature::MissingHistory`.
+    /// The validators' reports of lost history: at most two of each validator, and one with a certificate. `None` if there
+    /// is none, as always before `Feature::MissingHistory`.
     pub missing_rounds: Option<Vec<MissingRounds>>,
 }
 
@@ -29,6 +30,7 @@ impl Part<Restores> {
         self.0.history.as_mut()?.report.as_mut()
     }
 
+    /// An admin has accepted the report of the restore, and all reports of lost history.
     pub(crate) fn confirm(&mut self, keeps_report: bool) {
         if let Some(history) = self.0.history.as_mut().filter(|history| history.report.is_some()) {
             history.confirmed = history.report.take().filter(|_| keeps_report);
@@ -58,12 +60,17 @@ impl Part<Restores> {
         self.0.history.as_mut().and_then(|history| history.awaited.take()).unwrap_or_default()
     }
 
-    /// Counts a member that enters the queue again after the restore, or with -1 takes that back. `false` if the cluster
-    /// was never restored.
-    pub(crate) fn count_return(&mut self, change: i32) -> bool {
-        let Some(history) = &mut self.0.history else { return false };
-        history.returned = history.returned.saturating_add_signed(change);
-        true
+    /// Counts a member that enters the queue again after the restore.
+    pub(crate) const fn note_return(&mut self) {
+        if let Some(history) = &mut self.0.history {
+            history.returned = history.returned.saturating_add(1);
+        }
+    }
+
+    pub(crate) const fn undo_return(&mut self) {
+        if let Some(history) = &mut self.0.history {
+            history.returned = history.returned.saturating_sub(1);
+        }
     }
 
     pub(crate) const fn forget_returns(&mut self) {
@@ -72,6 +79,7 @@ impl Part<Restores> {
         }
     }
 
+    /// The cluster's time goes back by `size_ms`, to `to_ms`.
     pub(crate) fn rewind(&mut self, to_ms: u64, size_ms: u64) {
         if let Some(time_ms) = self.0.last_backup_ms.as_mut().filter(|time_ms| **time_ms > to_ms) {
             *time_ms = time_ms.saturating_sub(size_ms);

@@ -14,7 +14,7 @@ use crate::model::rounds::{GuardResult, Presence, Report, SeatReport};
 use crate::rules::checks::pool_basis::PoolBasis;
 use crate::rules::points::payout::rows_digest;
 use crate::rules::rounds::calls::DecisionInputs;
-use crate::testing::{self, Founding, NativePolicy, PolicyUpload};
+use crate::testing::{self, ClusterSetup, NativePolicy, PolicyUpload};
 use crate::{
     Answer, BanColumns, ClusterEvent, Command, Digest, Effects, FeatureLevel, Join, LogIndex, Mode, NodeId,
     OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle, SlotDecision,
@@ -83,11 +83,11 @@ impl World {
     pub(crate) fn at_level(level: FeatureLevel, settings: Settings, policies: &[&str]) -> Self {
         let mut world = Self { now_ms: START_MS, term: Term(1), ..Self::default() };
         let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
-        let mut founding = Founding { level, ..Founding::new(founder.node, settings, policies, START_MS) };
-        founding.creation.founder = founder;
+        let mut setup = ClusterSetup { level, ..ClusterSetup::new(founder.node, settings, policies, START_MS) };
+        setup.creation.founder = founder;
 
         world.policy_names.extend(policies.iter().map(|name| (policy(name), (*name).to_owned())));
-        for command in founding.commands() {
+        for command in setup.commands() {
             world.apply(command);
         }
         world

@@ -2,7 +2,7 @@
 //!
 //! A group continues to work while it loses its redundancy, so the loss is easy to miss. Each super compares the
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
-//! `/v1/status`, beside those in the bulletins of the other supers. [`api::view::AlertCode`](api::status::AlertCode) lists all alerts.
+//! `/v1/status`, beside those in the bulletins of the other supers. [`api::status::AlertCode`] lists all alerts.
 //!
 //! [`Health`] has the facts of one moment. `table` names the function that reads them for each code, and `wording` has
 //! the sentences. `tracker` decides when an alert begins and ends.

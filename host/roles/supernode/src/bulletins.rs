@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::NodeId;
-use kernel::rules::group::handover::WINDOW_MS;
+use kernel::rules::group::step_down::WINDOW_MS;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use wire::bulletin::{Bulletin, Origin, Refusal, read_bulletin, write_bulletin};

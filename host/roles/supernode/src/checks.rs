@@ -1,4 +1,4 @@
-//! A super's checks of the members' services. The rules are in [`kernel::checks`](kernel::observe::checks).
+//! A super's checks of the members' services. The rules are in [`kernel::observe::checks`].
 //!
 //! A pong shows only that a follower runs. A *check* shows that the member's service works, for example by fetching a
 //! file. The check policy, a WebAssembly *component*, builds the request and grades the reply. It has no network

@@ -1,9 +1,9 @@
-//! Transfers the leadership when [the kernel's rule](kernel::rules::group::handover) says that this leader cannot do its work.
+//! Transfers the leadership when [the kernel's rule](kernel::rules::group::step_down) says that this leader cannot do its work.
 
 use std::time::Duration;
 
 use kernel::NodeId;
-use kernel::rules::group::handover::{Handover, HandoverWatch, Obstacle, OtherVoter, Situation};
+use kernel::rules::group::step_down::{Obstacle, OtherVoter, Situation, StepDown, StepDownWatch};
 use tokio::time::{Instant, sleep};
 
 use crate::group::Group;
@@ -14,18 +14,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Never returns.
 pub(crate) async fn run(group: Group, node: NodeId, hub: Hub) {
     let started = Instant::now();
-    let mut watch = HandoverWatch::default();
+    let mut watch = StepDownWatch::default();
 
     loop {
         sleep(CHECK_INTERVAL).await;
         let leadership = *group.leadership().borrow();
         if leadership.leader != Some(node) || !leadership.ready {
-            watch = HandoverWatch::default();
+            watch = StepDownWatch::default();
             continue;
         }
 
         let now_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let Some(Handover { to, obstacle }) = watch.update(now_ms, &situation(&group, node, &hub)) else { continue };
+        let Some(StepDown { to, obstacle }) = watch.update(now_ms, &situation(&group, node, &hub)) else { continue };
         let why = match obstacle {
             Obstacle::MissingReports => "most supers answer, but their reports do not arrive",
             Obstacle::MissingValidators => "it lacks the quorum of validators that another super has",

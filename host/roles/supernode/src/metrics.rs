@@ -220,7 +220,7 @@ impl SuperMetrics {
         self.refusals.get_or_create(&[("code", code)]).inc();
     }
 
-    /// Counts a settled round. `causes` are bits of [`kernel::round::cause`](kernel::model::rounds::cause); 0 = a trusted round.
+    /// Counts a settled round. `causes` are bits of [`kernel::model::rounds::cause`]; 0 = a trusted round.
     pub fn count_round(&self, causes: u8) {
         self.rounds.inc();
         for cause in cause_names(causes) {

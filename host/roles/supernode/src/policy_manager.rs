@@ -16,7 +16,7 @@
 //! A signing policy runs on the validators, so a quorum of them must be ready too. If the cluster has *approvers*,
 //! enough of those keys must sign the digest of the candidate before the activation.
 //!
-//! This module does the I/O, and [`kernel::policies`](kernel::rules::policies) accepts or rejects the commands. Start reading at `staging`,
+//! This module does the I/O, and [`kernel::rules::policies`] accepts or rejects the commands. Start reading at `staging`,
 //! which drives a change. `compiling` runs on every super, and keeps the policies of the state compiled.
 //!
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a

@@ -305,7 +305,7 @@ mod tests {
     #[test]
     fn a_readmitted_member_is_not_called_refused_and_is_expected_until_its_next_attempt() {
         let node = NodeId([2; 32]);
-        let mut state = testing::Founding::new(NodeId([1; 32]), Settings::default(), &[], 0).state();
+        let mut state = testing::ClusterSetup::new(NodeId([1; 32]), Settings::default(), &[], 0).state();
         state.apply_next(&Command::Join(testing::join(node, "a", 0))).reply.unwrap();
 
         // The state admits the key, so this refusal is from before its new admission.
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn only_a_member_that_keeps_trying_and_answers_nowhere_raises_the_alert() {
         let [founder, placed, unplaced, stranger] = [1, 2, 3, 4].map(|byte| NodeId([byte; 32]));
-        let mut state = testing::Founding::new(founder, Settings::default(), &[], 0).state();
+        let mut state = testing::ClusterSetup::new(founder, Settings::default(), &[], 0).state();
         let refused = RefusedMembers::default();
         for (node, name) in [(placed, "a"), (unplaced, "b")] {
             state.apply_next(&Command::Join(testing::join(node, name, 0))).reply.unwrap();

@@ -10,7 +10,7 @@ use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, 
 use kernel::model::rounds::Presence;
 use kernel::observe::rounds::guard;
 use kernel::replay::outlook::Projection;
-use kernel::testing::{self, Founding, NativePolicy, PolicyUpload};
+use kernel::testing::{self, ClusterSetup, NativePolicy, PolicyUpload};
 use kernel::{Command, Entry, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State};
 use net::keys::NodeKey;
 use serde_json::json;
@@ -82,8 +82,8 @@ impl TestCluster {
         };
 
         let upload = |slot: Slot| PolicyUpload::new(slot, slot.name().as_bytes(), description.clone());
-        let founding = Founding::new(key(u8::MAX), settings, &[], 1_000_000_000_000);
-        for command in (Founding { policies: Slot::OF_ROUNDS.map(upload).into(), ..founding }).commands() {
+        let setup = ClusterSetup::new(key(u8::MAX), settings, &[], 1_000_000_000_000);
+        for command in (ClusterSetup { policies: Slot::OF_ROUNDS.map(upload).into(), ..setup }).commands() {
             cluster.accept(command);
         }
 

@@ -96,7 +96,7 @@ struct Background {
     facts: u16,
     /// The result of each super's ping in that round.
     pings: Vec<PingResult>,
-    /// Why that round was suspect, as bits of [`kernel::round::cause`](kernel::model::rounds::cause).
+    /// Why that round was suspect, as bits of [`kernel::model::rounds::cause`].
     causes: u8,
     recent: Vec<RecentRound>,
     /// The excuse of each round of `recent` in which the member was down and had one.

@@ -1,7 +1,7 @@
 //! A follower or validator accepts users' records and forwards them to a super. See `protocol.md#records`.
 //!
 //! A *record* is a user's data with its author's signature. This is the first step of its path, which
-//! [`kernel::records`](kernel::rules::records) describes. A *forward* is this node's signed list of the records in one message.
+//! [`kernel::rules::records`] describes. A *forward* is this node's signed list of the records in one message.
 //! [`Ingress::submit`] returns once the supers have given the record a sequence number; the validators may still refuse
 //! it.
 //!

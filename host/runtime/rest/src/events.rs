@@ -5,8 +5,6 @@ use std::sync::Arc;
 use api::events::{EventKind, LaggedEvent};
 use api::json::to_json;
 use api::kinds::LAGGED;
-use api::op;
-use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -29,8 +27,6 @@ use crate::metrics::Metrics;
 use crate::paging::START;
 use crate::requester::Requester;
 
-/// Path of the route. The metric of response times leaves it out.
-pub const ROUTE: &str = op::Events::PATH;
 /// Maximum number of events buffered for one client.
 const BUFFERED_EVENTS: usize = 16;
 

@@ -24,7 +24,8 @@ type BoundHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send +
 
 /// Gives an operation its route: `op::Bans::route(bans).query::<ListQuery>()`.
 pub trait Served: Operation {
-    /// This compiles only if the handler has the operation's body and answer.
+    /// A handler with a typed body or answer must have those of the operation. One that takes the whole `Request`, or
+    /// builds its own `Response`, is not checked.
     fn route<S, H, Extractors, Arguments, Last, Output>(handler: H) -> Route<S>
     where
         H: axum::handler::Handler<Extractors, S, Future = BoxFuture<'static, Response>>,

@@ -29,13 +29,11 @@ use crate::refusal_log::RefusalLog;
 use crate::repeats::RepeatMark;
 use crate::route_table::RouteMethod;
 use crate::tag::reject_unused_if_match;
-use crate::{App, Routes, compression, deadline, end_mark, events, health, request_id, requester, short_names, watch};
+use crate::{App, Routes, compression, deadline, end_mark, health, request_id, requester, short_names};
 
 /// Timeout for the start of a response, from the last byte of its request: longer than any commit, shorter than the
 /// timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The route that stages a policy. Its response waits for the compiler.
-pub const STAGE_ROUTE: &str = op::Stage::PATH;
 /// The route of an unknown path, in metrics and in the log.
 const NO_ROUTE: &str = "none";
 
@@ -106,7 +104,7 @@ async fn serve(endpoint: Arc<Endpoint>, mut request: Request) -> Response {
     let metrics = &endpoint.app.context.metrics;
     let route = endpoint.route.as_str();
     metrics.count_request(method, route, response.status().as_u16());
-    if ![events::ROUTE, watch::ROUTE].contains(&route) {
+    if ![op::Events::PATH, op::WatchRecords::PATH].contains(&route) {
         metrics.request_seconds.observe(began.elapsed().as_secs_f64());
     }
     response
@@ -122,7 +120,7 @@ impl Endpoint {
 
         // Over HTTP/1, the limit of connections is enough for health checks.
         let is_exempt = health::UNLIMITED_ROUTES.contains(&self.route.as_str()) && request.version() < Version::HTTP_2;
-        let compiles = self.route == STAGE_ROUTE && !request.method().is_safe();
+        let compiles = self.route == op::Stage::PATH && !request.method().is_safe();
         let timeout = self.app.response_timeout + Duration::from_secs(if compiles { STAGE_S } else { 0 });
 
         let within_share = |request| requester::serve(&self.app, request, is_exempt, |request| self.answer(request));
@@ -171,7 +169,7 @@ impl Endpoint {
             return Err(unknown_route(path));
         }
         let problem = Problem::new(Code::WrongMethod, format!("{path} does not support {}", request.method()));
-        let reads_slot = self.route == STAGE_ROUTE && method.is_safe();
+        let reads_slot = self.route == op::Stage::PATH && method.is_safe();
         Err(if reads_slot {
             problem.hint(hint![ActionKind::GetPolicies, " has the policies of all slots"])
         } else {

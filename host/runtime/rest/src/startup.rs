@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use api::op;
+use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::Request;
@@ -62,8 +64,8 @@ impl StartupRouter {
     async fn respond(&self, request: Request, select: fn(&Routers) -> &Router) -> Response {
         if self.inner.routes.get().is_none() {
             match request.uri().path() {
-                "/livez" => return super::health::livez().await.into_response(),
-                "/readyz" | "/startupz" => return self.starting(),
+                op::Livez::PATH => return super::health::livez().await.into_response(),
+                op::Readyz::PATH | op::Startupz::PATH => return self.starting(),
                 _ => {}
             }
         }

@@ -9,8 +9,6 @@ use std::time::Duration;
 
 use api::json::to_json;
 use api::kinds::LAGGED;
-use api::op;
-use api::operation::Operation as _;
 use api::problem::{Code, Problem};
 use api::records::RecordView;
 use axum::extract::State;
@@ -40,8 +38,6 @@ mod position;
 mod remark;
 mod source;
 
-/// Path of the route. The metric of response times leaves it out.
-pub const ROUTE: &str = op::WatchRecords::PATH;
 /// Maximum number of records buffered for one client.
 const BUFFERED_RECORDS: usize = 4;
 /// How often a waiting stream asks whether its node still stores new records.

@@ -1,4 +1,4 @@
-//! Applies the rules of [`kernel::machine::divergence`](kernel::rules::group::divergence) to this replica: excludes it if a majority has another state,
+//! Applies the rules of [`kernel::rules::group::divergence`] to this replica: excludes it if a majority has another state,
 //! and limits what it does as the leader in a dispute.
 
 use std::collections::BTreeSet;

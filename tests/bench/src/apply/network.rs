@@ -16,7 +16,7 @@ use kernel::model::rounds::Presence;
 use kernel::rules::members::list::key_of;
 use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::rules::members::list::sync::SyncPlan;
-use kernel::testing::{self, Founding, NativePolicy, PolicyUpload};
+use kernel::testing::{self, ClusterSetup, NativePolicy, PolicyUpload};
 use kernel::{
     Command, Compensation, Digest, FeatureLevel, Genesis, Leave, NodeId, Operation, Points, Restore, RoundId, Settings,
     State, Super,
@@ -36,11 +36,11 @@ const REWARD: &str = "flat";
 const CHECK: &str = "check";
 const LIST: &str = "mirrors";
 
-fn founding(now_ms: u64) -> Result<Founding> {
+fn setup(now_ms: u64) -> Result<ClusterSetup> {
     let mut settings =
         Settings { members: 40_000, joins_round: 1_000_000, joins_group_round: 1_000_000, ..Settings::default() };
     settings.set("checks.mode", "observe").map_err(|why| anyhow!("{why:?}"))?;
-    Ok(Founding::new(founder().id(), settings, &[REWARD, BAN, SIGNING, CHECK], now_ms))
+    Ok(ClusterSetup::new(founder().id(), settings, &[REWARD, BAN, SIGNING, CHECK], now_ms))
 }
 
 /// Half of the members are followers, and the others are listed.
@@ -55,7 +55,7 @@ pub(super) struct Network {
 impl Network {
     pub(super) fn new(members: u32) -> Result<Self> {
         let now_ms = 1_767_225_600_000;
-        let mut network = Self { state: founding(now_ms)?.state(), now_ms, turn: 0 };
+        let mut network = Self { state: setup(now_ms)?.state(), now_ms, turn: 0 };
         network.decide(Operation::AddValidator(network.validator_row(&validator())))?;
 
         for number in 0..members / 2 {
@@ -98,7 +98,7 @@ impl Network {
     }
 
     pub(super) fn creation(&self) -> Result<Command> {
-        Ok(testing::create(founding(self.now_ms)?.creation))
+        Ok(testing::create(setup(self.now_ms)?.creation))
     }
 
     /// The settlement of the next round, in which all members are up.

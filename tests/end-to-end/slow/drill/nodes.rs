@@ -14,6 +14,8 @@ use cluster::kit::{
     wait_until_paid,
 };
 use cluster::supers::FAKETIME;
+use kernel::Standing;
+use kernel::model::rounds::Condition;
 use rustix::process::Signal;
 
 use super::causes::list_mirrors;
@@ -181,10 +183,13 @@ fn assert_advice(lab: &Lab, name: &str, standing: &str, words: &[&str], disturb:
         disturb();
         let Explanation { now, cause, advice, .. } = explain(lab.site(Witness), name)?;
         let cause = cause.context("no cause")?;
-        ensure!(now.condition != "doubtful" && cause.kind != CauseKind::RunsAgain, "{name} is not surely down");
+        ensure!(
+            now.condition != Condition::Doubtful && cause.kind != CauseKind::RunsAgain,
+            "{name} is not surely down"
+        );
 
         assert!(words.iter().any(|word| advice[0].text.contains(word)), "{name} {}: {advice:?}", cause.text);
-        ensure!(now.standing == standing || now.standing == "banned", "{name} is {}", now.standing);
+        ensure!(now.standing.as_str() == standing || now.standing == Standing::Banned, "{name} is {}", now.standing);
         Ok(())
     });
 }

@@ -93,7 +93,7 @@ impl Payer {
     pub fn read_report(&mut self, report: &str) {
         let listed = list_payouts(&self.site);
         let mut present = self.books.iter().filter(|entry| listed.iter().any(|payout| payout.name == entry.name));
-        let lacks_original = present.any(|entry| listed.iter().all(|payout| payout.digest != entry.digest));
+        let lacks_original = present.any(|entry| listed.iter().all(|payout| payout.digest.as_str() != entry.digest));
         if !lacks_original || !report.contains("merged") {
             return;
         }

@@ -59,7 +59,7 @@ impl Cluster {
         let settings = Settings { turn_ms: 500, handed_out: random.one_of(&[2, 8, 64]), ..Settings::default() };
         let validators: Vec<_> = (1..=[3, 4, 7, 1][seed as usize % 4]).map(ValidatorNode::new).collect();
         let founder = NodeId([200; 32]);
-        let mut commands = testing::Founding::new(founder, settings, &["sign"], START_MS).commands();
+        let mut commands = testing::ClusterSetup::new(founder, settings, &["sign"], START_MS).commands();
         for node in validators.iter().map(|validator| validator.key.id()) {
             let row = Validator { node, name: String::new(), address: "a:1".into(), has_connected: false };
             commands.push(testing::operate(Operation::AddValidator(row), "", START_MS));

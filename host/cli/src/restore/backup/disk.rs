@@ -1,4 +1,4 @@
-//! Measures the disk of a backup before each write, for the rules of [`kernel::supers::backup::space`](kernel::restore::backup::space).
+//! Measures the disk of a backup before each write, for the rules of [`kernel::restore::backup::space`].
 
 use std::cell::Cell;
 use std::io::ErrorKind;

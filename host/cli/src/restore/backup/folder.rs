@@ -77,7 +77,7 @@ impl EarlierBackup {
     }
 }
 
-/// A rule of [`kernel::supers::backup::rotation`](kernel::restore::backup::rotation).
+/// A rule of [`kernel::restore::backup::rotation`].
 type Rule = fn(&[Grade], Grade, NonZeroUsize) -> Vec<usize>;
 
 impl BackupFolder {

@@ -1,4 +1,4 @@
-//! Finds out whether a folder has the cluster's history: see [`kernel::supers::backup::inventory`](kernel::restore::backup::inventory).
+//! Finds out whether a folder has the cluster's history: see [`kernel::restore::backup::inventory`].
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;

@@ -21,8 +21,7 @@ use kernel::model::restore::Recovery;
 use kernel::model::rounds::Presence;
 use kernel::rules::points::statement::StatementTree;
 use kernel::rules::records::set_import::KeyConflict;
-use kernel::testing::Founding;
-use kernel::testing::{self, NativePolicy, PolicyUpload};
+use kernel::testing::{self, ClusterSetup, NativePolicy, PolicyUpload};
 use kernel::{
     ClusterId, Command, Feature, FeatureLevel, Genesis, LogIndex, NodeId, Operation, Restore, RoundId, Settings, State,
 };
@@ -102,8 +101,8 @@ impl Cluster {
 
         let now_ms = cluster.now_ms;
         let founder = key(100).id();
-        let founding = Founding::new(founder, Settings::default(), &["sign", "flat", "strikes"], now_ms);
-        cluster.state = Founding { level, ..founding }.state();
+        let setup = ClusterSetup::new(founder, Settings::default(), &["sign", "flat", "strikes"], now_ms);
+        cluster.state = ClusterSetup { level, ..setup }.state();
         cluster.apply(&Command::Join(testing::join(key(101).id(), "member", now_ms)));
         cluster.toggle_validator(1);
         cluster
@@ -286,7 +285,9 @@ impl Cluster {
             Mishap::OldDisk => {
                 let validator = self.state.records.validators.set[0].node;
                 let seal = self.newest_seal.as_ref();
-                if let Some(sign) = seal.and_then(|seal| self.state.sign_in_certificate(validator, seal, self.now_ms)) {
+                if let Some(sign) =
+                    seal.and_then(|seal| self.state.evidence_in_certificate(validator, seal, self.now_ms))
+                {
                     self.apply(&Command::ValidatorAhead(sign));
                 }
                 self.add_missing(listed);

@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 
 use self::legacy::merge_outcomes;
 use super::CheckMode;
-use super::certificate::CertificateChange;
+use super::expiry::CertificateChange;
 use super::ipv6::Ipv6Results;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::base::limits::REPORT_ADDRESSES;

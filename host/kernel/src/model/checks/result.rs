@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 
 use minicbor::{Decode, Encode};
 
-use super::certificate::Expiry;
+use super::expiry::Expiry;
 use crate::Ip;
 use crate::model::policies::interface::presence;
 use crate::model::rounds::Presence;

@@ -346,7 +346,7 @@ features! {
     SteadyShares = 10,
     /// A newly staged policy gets constant answers to what its language's runtime asks of WASI.
     WasiAnswers = 10,
-    /// Departed members free their [`places`](crate::rules::members::places), and the keys of payments outlast many later ones.
+    /// Departed members free their [places](crate::rules::members::network_limit), and the keys of payments outlast many later ones.
     LongTermLimits = 10,
     /// The only working member is [judged](crate::observe::rounds::lone), and the state notes that a banned follower runs again.
     LoneBans = 10,
@@ -386,7 +386,7 @@ features! {
     OperatorMaintenance = 13,
     /// A slot saves several memories, a schema can [add to](crate::model::policies::memory::layout) another, and a restore returns the reward policy's memory with the points.
     SharedMemory = 13,
-    /// Reports and the state have the [`certificate`](crate::rules::checks::certificate) of a service that will soon expire.
+    /// Reports and the state have the [certificate](crate::rules::checks::expiry) of a service that will soon expire.
     CertificateWarnings = 13,
 
     // Release 0.15.0

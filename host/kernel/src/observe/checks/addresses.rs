@@ -1,17 +1,17 @@
-//! The addresses that the pool publishes for a name: one for all clients, and one of IPv6.
+//! The addresses that the pool publishes for a DNS name: one for all clients, and one of IPv6.
 //!
-//! Each stays while it passes at any super, so that load balancers are not reloaded for a name that leads each super
-//! elsewhere.
+//! A published address stays while its check passes at any super. Otherwise a name that resolves differently at each
+//! super would make load balancers reload in every round.
 
 use crate::model::checks::finding::{preferred, preferred_ipv6};
 use crate::model::checks::{CheckOutcome, CheckReport, HostReason};
 use crate::model::members::service::ServiceData;
 use crate::{Feature, Ip, Seat};
 
-/// The address for a name that has passed. A super reports one only if it differs from `known`.
-pub(crate) fn resolved(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
+/// The address for a name that has passed. A super reports one only if it differs from `published`.
+pub(crate) fn resolved(checks: &CheckReport, at: usize, published: Option<Ip>) -> Option<Ip> {
     let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
-    preferred(passes.filter_map(|(seat, _)| checks.address_of(seat, at).or(known)), known)
+    preferred(passes.filter_map(|(seat, _)| checks.address_of(seat, at).or(published)), published)
 }
 
 /// Whether any name has passed over IPv6 at any super.
@@ -19,13 +19,16 @@ pub(crate) fn has_ipv6_pass(checks: &CheckReport) -> bool {
     checks.seats.iter().any(|(_, columns)| columns.ipv6.as_ref().is_some_and(|ipv6| ipv6.passed.count() > 0))
 }
 
-/// Like [`resolved`], for IPv6. A silent address stays unless [`has_ipv6_pass`], because the supers may have lost IPv6.
-pub(crate) fn resolved_ipv6(checks: &CheckReport, at: usize, known: Option<Ip>, has_ipv6_pass: bool) -> Option<Ip> {
+/// Like [`resolved`], for IPv6. An address that did not answer stays unless [`has_ipv6_pass`], because the supers may have lost IPv6.
+pub(crate) fn resolved_ipv6(checks: &CheckReport, at: usize, published: Option<Ip>, has_ipv6_pass: bool) -> Option<Ip> {
     let mut results = checks.seats.iter().filter_map(|(_, columns)| columns.ipv6.as_ref());
     if !has_ipv6_pass {
-        return if results.any(|ipv6| ipv6.silent.get(at)) { known } else { None };
+        return if results.any(|ipv6| ipv6.silent.get(at)) { published } else { None };
     }
-    preferred_ipv6(results.filter(|ipv6| ipv6.passed.get(at)).filter_map(|ipv6| ipv6.address(at).or(known)), known)
+    preferred_ipv6(
+        results.filter(|ipv6| ipv6.passed.get(at)).filter_map(|ipv6| ipv6.address(at).or(published)),
+        published,
+    )
 }
 
 /// Whether a super's failed check met the wrong protocol or certificate at another address of a name than the published

@@ -5,7 +5,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 
-use super::certificate::CertificateChanges;
+use super::expiry::CertificateChanges;
 use super::walk::Controls;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::model::checks::{

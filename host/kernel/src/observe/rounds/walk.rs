@@ -3,7 +3,7 @@
 //! A member that knew the time of its ping could be online for only that moment, so the times are random. [`Walk`] does
 //! no I/O. The caller passes it the time and the messages, and sends the pings that it returns.
 //!
-//! The *queue* lists the members that the round observes, sorted by key and not by ping time. [`crate::round`](crate::observe::rounds) defines
+//! The *queue* lists the members that the round observes, sorted by key and not by ping time. [`crate::observe::rounds`] defines
 //! the other terms, such as *seat* and *base*.
 //!
 //! For each member of the queue, a ping is due at a random time in `[0, I - T)`. Some members get a second ping. `I` is

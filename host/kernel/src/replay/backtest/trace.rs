@@ -128,8 +128,7 @@ impl TraceCluster {
         this.read_round(first);
         // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
         this.state.update_queue(RoundId(0), &mut Effects::default());
-        let joins = this.state.members.joins.cast_signed();
-        this.state.members.count_join(-joins);
+        this.state.members.count_all_as_entered();
         this.report = Some(this.next_report());
         this
     }

@@ -114,7 +114,7 @@ impl State {
 
         let now_ms = self.advance_time(create.now_ms);
         let founder = SeatRow { reported: true, ..SeatRow::new(Seat(0), create.founder.clone(), RoundId(0)) };
-        self.group.found(create.cluster.clone(), founder);
+        self.group.create(create.cluster.clone(), founder);
         self.settings.activate(create.settings.clone());
         self.settings.count_version();
         self.rounds.skip_to(RoundId(0), now_ms);

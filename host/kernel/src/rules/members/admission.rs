@@ -4,7 +4,7 @@
 //! Invariants: closing a network keeps its members. The terms of an invitation apply only to a new member, and a removed key
 //! returns with the owner that it had. No operator can therefore give a member's points another owner.
 
-use super::places::is_loopback;
+use super::network_limit::is_loopback;
 use crate::base::format::pluralize;
 use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::model::access::TrustedRole;
@@ -134,7 +134,6 @@ impl State {
     }
 
     /// Gives a key that was a member before the owner and the payout address that it had then, whatever its terms say.
-    /// The caller stores the profile.
     pub(crate) fn restore_owner(&mut self, node: NodeId) {
         let Some(FormerMember { owner, payout_address, .. }) = self.former_member(&node).cloned() else { return };
         self.ledger.set_former_member(node, None, self.clock.stamp_ms);

@@ -154,7 +154,6 @@ impl State {
             }
         }
 
-        // The settlement stores all members of the queue.
         for (member, seen) in self.members.queued_mut().zip(queued) {
             member.hot.last_seen = Some(seen);
         }

@@ -87,7 +87,7 @@ pub(crate) struct SuperOutage {
 }
 
 impl SuperOutage {
-    /// `meta` must have the seats from before the report's round.
+    /// `state` must have the seats from before the report's round.
     pub(crate) fn of(report: &Report, state: &State) -> Option<Self> {
         let mut seats = 0;
         let mut steady = 0;

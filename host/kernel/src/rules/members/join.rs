@@ -6,7 +6,7 @@
 //! join with any number of them. Joins are therefore limited per round and per network group. The size of each network
 //! group, of the queue and of the table of members is limited, too.
 
-use super::places::Network;
+use super::network_limit::Network;
 use super::reception::full_retry_ms;
 use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::model::checks::Service;
@@ -238,7 +238,7 @@ impl State {
         let uses_group_join = enters_queue(existing) && !returns || changes_network(existing, &join.ip);
         let group = self.members.enter_network(&join.node, &join.ip);
         if uses_group_join {
-            self.members.count_group_join(group, 1);
+            self.members.note_group_join(group);
         }
 
         let new = !self.members.contains_key(&join.node);
@@ -268,8 +268,10 @@ impl State {
         }
 
         if was_out {
-            if !(returns && self.restores.count_return(1)) {
-                self.members.count_join(1);
+            if returns && self.restores.history.is_some() {
+                self.restores.note_return();
+            } else {
+                self.members.note_join();
             }
             self.end_ban(join.node, now_ms, effects);
         }
@@ -355,9 +357,10 @@ impl State {
         let Some(member) = self.members.get(node) else { return };
         let is_return = member.hot.absence == Absence::RemovedBySupers;
         let group = member.profile.network_group;
-        if !(is_return && self.restores.count_return(-1)) {
-            self.members.count_join(-1);
-            self.members.count_group_join(group, -1);
+        if is_return && self.restores.history.is_some() {
+            self.restores.undo_return();
+        } else {
+            self.members.undo_join(group);
         }
     }
 }

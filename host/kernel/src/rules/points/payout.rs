@@ -83,7 +83,7 @@ impl Member {
         level.has(Feature::ClaimTotals).then(|| self.claimed().minus(self.claimed_at_retirement()))
     }
 
-    /// Stores the total of its claims, so that a later payout does not count as one. Returns whether the profile changed.
+    /// Stores the total of its claims, so that a later payout does not count as one.
     fn store_claimed(&mut self, level: FeatureLevel) {
         let Some(stored) = self.profile.claim.as_ref().map(|last| last.total) else { return };
         let total = self.total_of_claims(level);

@@ -1,6 +1,4 @@
-//! What stays of a member that leaves for good, and the removal of empty wallets.
-//!
-//! A wallet outlives the member with the same key. It takes over the member's points and its retirement.
+//! Drops empty wallets. A wallet outlives the member with the same key, and keeps what is known about that key.
 
 use crate::State;
 use crate::base::limits::{EMPTY_WALLET_MS, KEY_STATUSES, RETIRED_KEYS};
@@ -49,9 +47,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::RowWrite;
-    use crate::Settings;
     use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
+    use crate::{RowWrite, Settings};
 
     #[test]
     fn an_empty_wallet_is_dropped_a_day_later() {

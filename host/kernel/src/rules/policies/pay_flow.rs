@@ -51,8 +51,9 @@ impl State {
         }
 
         let flow = self.policies.usage.and_then(|usage| usage.pay_flow);
-        if let Some(flow) = flow.filter(|flow| flow.is_expected) {
-            self.policies.usage_mut().pay_flow.get_or_insert(flow).is_expected = false;
+        if let Some(mut flow) = flow.filter(|flow| flow.is_expected) {
+            flow.is_expected = false;
+            self.policies.usage_mut().pay_flow = Some(flow);
             decision.log_change(ChangeSubject::PayPause, "".into(), flow.pause.to_string(), effects);
         }
         Reply::Done

@@ -1,6 +1,6 @@
 //! What limits the trust in earlier sets of validators: their [`tenure`](crate::model::records::tenure), and an admin's withdrawal.
 //!
-//! The present set's tenure grows with each seal, so it is in [`Meta`](crate::Meta). It moves here when the set ends.
+//! The present set's tenure grows with each seal, so it has a field of its own in `state.records`. It moves here when the set ends.
 //! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*, up to the
 //! [end of its incarnation](super::incarnation_end).
 

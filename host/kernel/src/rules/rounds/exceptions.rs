@@ -31,11 +31,17 @@ impl RoundRecord {
     }
 
     /// Records a verdict that a suspect round has ignored, if the member answered and the verdict would change it.
-    pub(super) fn note_ignored(&mut self, member: &Member, wanted: Option<Standing>, is_earlier: bool, strikes: u16) {
+    pub(super) fn note_ignored(
+        &mut self,
+        member: &Member,
+        wanted: Option<Standing>,
+        is_earlier_ban: bool,
+        strikes: u16,
+    ) {
         let hot = &member.hot;
         let is_change = wanted != Some(hot.standing) || strikes != hot.strikes;
         if hot.presence == Presence::Up && is_change {
-            if is_earlier {
+            if is_earlier_ban {
                 self.add_exception(member, Exception::EarlierBan);
             }
             self.add_exception(member, Exception::SuspectRound);
@@ -43,8 +49,14 @@ impl RoundRecord {
     }
 
     /// Records what became of a request to change a standing. `member` has its new standing.
-    pub(super) fn note_ruling(&mut self, member: &Member, wanted: Option<Standing>, is_earlier: bool, ruling: Ruling) {
-        if is_earlier {
+    pub(super) fn note_ruling(
+        &mut self,
+        member: &Member,
+        wanted: Option<Standing>,
+        is_earlier_ban: bool,
+        ruling: Ruling,
+    ) {
+        if is_earlier_ban {
             self.add_exception(member, Exception::EarlierBan);
         }
 

@@ -101,8 +101,8 @@ fn store_contact(hot: &mut Hot, report: &Report, at: usize, outage: Option<Super
 }
 
 impl State {
-    /// The evidence of a cut can come a round after the first miss. That miss must not shorten the lone member's
-    /// excuse, as `rounds accept` does. Call this before the facts of the report are stored.
+    /// Trusts the [`Lone`] member as up again if the supers were cut off from it. That evidence can come a round after
+    /// its first miss, and only an operator's acceptance may shorten its excuse. Call this before the report's facts are stored.
     pub(crate) fn renew_lone_excuse(&mut self, report: &Report) {
         let Some(Lone { node, at, member, .. }) = Lone::of(self) else { return };
 

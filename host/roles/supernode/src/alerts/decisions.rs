@@ -212,7 +212,7 @@ mod tests {
     }
 
     fn cluster() -> State {
-        testing::Founding::new(SUPER, Settings::default(), &[], 0).state()
+        testing::ClusterSetup::new(SUPER, Settings::default(), &[], 0).state()
     }
 
     #[test]

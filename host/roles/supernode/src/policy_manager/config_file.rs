@@ -1,6 +1,6 @@
 //! Reports this super's config file to the cluster, and applies the edits that the cluster finds in it.
 //!
-//! The rule is [`kernel::operator::config_file`](kernel::rules::settings::config_file). A start, a reload and a task all run the same steps, and each step does
+//! The rule is [`kernel::rules::settings::config_file`]. A start, a reload and a task all run the same steps, and each step does
 //! only what the state still lacks. So waiting adds nothing to the log, and a restart loses no edit.
 
 use std::collections::BTreeMap;

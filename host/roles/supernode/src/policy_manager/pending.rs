@@ -62,7 +62,7 @@ enum Attempt {
 /// The verdict on the edit of a config file. It outlasts the candidate, which may be displaced and staged again.
 #[derive(Clone)]
 enum Verdict {
-    NoConcerns,
+    NotHeld,
     Held(HeldVerdict),
 }
 
@@ -101,7 +101,7 @@ impl PendingChange {
             bytes,
             by,
             last_attempt: Attempt::NotRejected,
-            verdict: Verdict::NoConcerns,
+            verdict: Verdict::NotHeld,
             staging: Arc::default(),
         }
     }

@@ -15,7 +15,7 @@
 //! The leader waits for the reports of all supers, but at most one interval plus the ping timeout from the opening.
 //! After that, the leader merges the reports that have arrived.
 //!
-//! [`kernel::round::leader`](kernel::observe::rounds::leader) decides when each step is due. Policies run on their own thread, because a call may take
+//! [`kernel::observe::rounds::leader`] decides when each step is due. Policies run on their own thread, because a call may take
 //! up to its time limit. Meanwhile, the loop continues with the next round.
 //!
 //! Invariant: no round is skipped. A settlement that was rejected, or could not be proposed, is retried with the

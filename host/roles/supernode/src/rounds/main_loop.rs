@@ -17,7 +17,7 @@
 //! disk. A slow disk thus delays the loop. Pings during such a delay are void, so they cause no strikes.
 //!
 //! Invariant: this file makes no decisions. The observer decides when to ping each member, and what an answer counts for.
-//! [`kernel::members`](kernel::model::members) decides which nodes may attach. [`leader`](super::leader) contains the work of the leader.
+//! [`kernel::model::members`] decides which nodes may attach. [`leader`](super::leader) contains the work of the leader.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -98,7 +98,7 @@ impl StatementsService {
     async fn compare_history(&self, validator: NodeId, report: &AuditReport) -> Result<(), Status> {
         let AuditReport { checked, settlement, .. } = *report;
         let (settled, is_new) =
-            self.state(move |state| (state.rounds.settled, state.is_new_sign(&validator, checked))).await?;
+            self.state(move |state| (state.rounds.settled, state.is_new_evidence(&validator, checked))).await?;
         if !is_new || self.holders.lock().await.contains(&validator) {
             return Ok(());
         }

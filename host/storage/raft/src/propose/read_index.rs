@@ -31,6 +31,7 @@ impl Inner {
     }
 
     async fn read_for_waiting(inner: Arc<Self>) {
+        // Reads gather while the previous one runs. If that one is slow, this one goes ahead without the lock.
         let _lock = timeout(PREVIOUS_CALL_WAIT, inner.waiting.read_lock.lock()).await;
         // Tasks that are ready to run join this read.
         tokio::task::yield_now().await;

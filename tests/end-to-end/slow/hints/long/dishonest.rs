@@ -34,9 +34,9 @@ pub fn a_super_with_a_wrong_state_is_replaced() {
     running.pop().unwrap().stop();
     let store = Store::open(&Disk::file(wrong.folder.join("data/super.redb")), u64::MAX).unwrap();
     let mut state = store.load().unwrap();
-    state.ledger.treasury = state.ledger.treasury.minus(Points(20_000));
+    state.ledger.for_test().treasury = state.ledger.treasury.minus(Points(20_000));
     let wallet = Wallet { balance: Points(20_000), ..Default::default() };
-    let writes = [RowWrite::Wallet(NodeId([9; 32]), Some(wallet)), RowWrite::Meta(Box::new(state.meta))];
+    let writes = [RowWrite::Wallet(NodeId([9; 32]), Some(wallet)), RowWrite::Meta(Box::new(state.meta()))];
     store.commit_log(&[], &writes, &store.last_applied().unwrap()).unwrap();
     store.checkpoint().unwrap();
     drop(store);

@@ -37,7 +37,7 @@ fn report(world: &mut World, certificate: Option<Certificate>) -> bool {
 fn the_certificate_of_a_lost_batch_stops_records_until_a_restore() {
     let mut old = old_state();
     let certificate = later_certificate(&old);
-    assert!(old.state.sign_in_certificate(id(&key(1)), &certificate, 0).is_some());
+    assert!(old.state.evidence_in_certificate(id(&key(1)), &certificate, 0).is_some());
     assert!(report(&mut old, Some(certificate.clone())) && old.state.holds_payouts());
 
     // Neither a change of the set nor another report ends the stop.

@@ -139,7 +139,6 @@ impl<'a> Settlement<'a> {
             );
         }
 
-        // The profile is a large row, so it is written only if it changes.
         let has_new_profile = update_reason(member, decision, is_move, has_new_strikes);
         if has_new_profile {
             let to = member.hot.standing;
@@ -212,7 +211,7 @@ fn note_held_request(hot: &mut Hot, policy: Option<Digest>, round: RoundId, move
     hot.held_at = round;
 }
 
-/// Updates the reason of a member's standing, and the policy that decided it. Returns whether to store the profile.
+/// Updates the reason of a member's standing, and the policy that decided it. Returns whether either has changed.
 fn update_reason(member: &mut Member, decision: &StandingDecision<'_>, is_move: bool, has_new_strikes: bool) -> bool {
     let profile = &mut member.profile;
 

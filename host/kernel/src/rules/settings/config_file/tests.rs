@@ -8,7 +8,7 @@ use super::*;
 use crate::base::limits::FILE_VERSIONS;
 use crate::base::random::Random;
 use crate::model::policies::FaultKind;
-use crate::testing::{self, Founding, PolicyUpload};
+use crate::testing::{self, ClusterSetup, PolicyUpload};
 use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Genesis, Restore, Super};
 
@@ -36,8 +36,8 @@ impl Group {
     fn at_level(level: FeatureLevel, size: usize) -> Self {
         let mut world = World::default();
         (world.now_ms, world.term) = (START_MS, crate::Term(1));
-        let founding = Founding { level, ..Founding::new(super_of(0).node, Settings::default(), &[], START_MS) };
-        founding.commands().into_iter().for_each(|command| drop(world.apply(command)));
+        let setup = ClusterSetup { level, ..ClusterSetup::new(super_of(0).node, Settings::default(), &[], START_MS) };
+        setup.commands().into_iter().for_each(|command| drop(world.apply(command)));
         Self { world, files: vec![1; size], release: 0 }
     }
 

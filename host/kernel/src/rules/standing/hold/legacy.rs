@@ -5,6 +5,7 @@ use crate::model::policies::Slot;
 use crate::{Feature, FeatureLevel, State};
 
 impl State {
+    /// Tells whether a member's request was among those that were held last.
     pub(crate) fn held_last(&self) -> impl Fn(&Member) -> bool + use<> {
         let mut latest = None;
         if self.slot(Slot::Ban).row.has_held_moves {
@@ -13,7 +14,7 @@ impl State {
         move |member: &Member| member.hot.held_by.is_some() && Some(member.hot.held_at) == latest
     }
 
-    /// Call this when the feature level has risen from `from`. A hold that has begun then lasts.
+    /// Marks the held members when the feature level has risen from `from`, so that their hold survives the upgrade.
     pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel) {
         if from.has(Feature::LastingHolds) || !self.has(Feature::LastingHolds) {
             return;

@@ -18,7 +18,7 @@ impl Hub {
         let now_ms = group.now_ms();
         let sign = group.read(|state| {
             self.other_cluster().note(node, named, state);
-            state.sign_in_hello(node, &named.parse::<ClusterId>().ok()?, now_ms)
+            state.evidence_in_hello(node, &named.parse::<ClusterId>().ok()?, now_ms)
         });
 
         let is_sign = sign.is_some();
@@ -43,7 +43,7 @@ impl Hub {
     pub(super) async fn compare_newest_seal(&self, node: NodeId, hello: &ValidatorHello) -> bool {
         let group = &self.inner.group;
         let now_ms = group.now_ms();
-        let sign = group.read(|state| state.sign_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
+        let sign = group.read(|state| state.evidence_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
         let Some(sign) = sign else { return true };
 
         // The proposal would wait for a leader, and with it the validator's hellos to the other supers.

@@ -207,8 +207,8 @@ impl Hub {
 
         let group = &self.inner.group;
         let now_ms = group.now_ms();
-        let sign =
-            group.read(|state| seals.iter().find_map(|(node, seal)| state.sign_in_certificate(*node, seal, now_ms)));
+        let sign = group
+            .read(|state| seals.iter().find_map(|(node, seal)| state.evidence_in_certificate(*node, seal, now_ms)));
         sign.map(Command::ValidatorAhead)
     }
 

@@ -1,4 +1,4 @@
-//! Measures history for [`kernel::history_reach`](kernel::replay::history_reach).
+//! Measures history for [`kernel::replay::history_reach`].
 
 use kernel::base::limits::CHUNK_BYTES;
 use kernel::replay::history_reach::HistoryUsage;

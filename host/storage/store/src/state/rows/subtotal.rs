@@ -2,7 +2,9 @@
 //! every time zone, so the points of a local day follow from a few subtotals.
 //!
 //! They are written with the rounds, from feature level 5 on; the newest one grows until its quarter of an hour ends.
-//! Each begins with its day, so deleting one loses no points. A subtotal's space counts like that of a ledger line: as
+//! Each counts from the start of its day: that of 00:30 covers 00:00 to 00:30. So deleting one loses no points.
+//!
+//! A subtotal's space counts like that of a ledger line: as
 //! history until its last round is deleted, and then towards the [limits of statements](crate::state::statement_limits).
 
 use std::collections::BTreeMap;
@@ -126,7 +128,9 @@ impl Running {
         let since = self.since.filter(|since| day.is_some() && quarter(since) == quarter(&round.last));
 
         match (since, self.stored_at) {
+            // A new quarter of an hour begins, so the last subtotal is complete.
             (None, _) => self.write(transaction, packer, space)?,
+            // The stored subtotal grows, and will get a new key.
             (Some(_), Some(index)) => *space = space.saturating_sub(delete(transaction, index)?),
             (Some(_), None) => {}
         }

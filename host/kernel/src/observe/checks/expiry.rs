@@ -2,7 +2,7 @@
 
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::base::validity::NOTICE_MS;
-use crate::model::checks::certificate::{CLOCK_SLACK_MS, HOLD_ROUNDS, Sighting, ends_earlier, has_reply};
+use crate::model::checks::expiry::{CLOCK_SLACK_MS, HOLD_ROUNDS, Sighting, ends_earlier, has_reply};
 use crate::model::checks::{CertificateChange, Conclusion};
 use crate::model::rounds::Indexed;
 use crate::{NodeId, RoundId, Seat, State};

@@ -44,21 +44,21 @@ pub enum Obstacle {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Handover {
+pub struct StepDown {
     pub to: NodeId,
     pub obstacle: Obstacle,
 }
 
 /// Since when each obstacle has lasted. A new leader begins with the default.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct HandoverWatch {
+pub struct StepDownWatch {
     lacks_reports_since: Option<u64>,
     lacks_quorum_since: Option<u64>,
 }
 
-impl HandoverWatch {
+impl StepDownWatch {
     /// Returns a handover once it is due; the wait then begins again. `now_ms` is from any steady clock.
-    pub fn update(&mut self, now_ms: u64, situation: &Situation) -> Option<Handover> {
+    pub fn update(&mut self, now_ms: u64, situation: &Situation) -> Option<StepDown> {
         let lacks_reports = situation.others.iter().filter(|other| !other.has_reported).count() > situation.voters / 2;
         self.lacks_reports_since = lacks_reports.then(|| self.lacks_reports_since.unwrap_or(now_ms));
         self.lacks_quorum_since = situation.lacks_quorum.then(|| self.lacks_quorum_since.unwrap_or(now_ms));
@@ -80,7 +80,7 @@ impl HandoverWatch {
         };
 
         *self = Self::default();
-        Some(Handover { to: best.node, obstacle })
+        Some(StepDown { to: best.node, obstacle })
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
 
     /// The seconds at which the leaders hand over, if each finds itself in the situation of that second.
     fn handovers(seconds: u64, situation_at: impl Fn(u64) -> Situation) -> Vec<u64> {
-        let mut watch = HandoverWatch::default();
+        let mut watch = StepDownWatch::default();
         let mut all: Vec<u64> = Vec::new();
         for second in 0..seconds {
             let handovers = all.iter().filter(|at| (second - **at) * 1_000 < WINDOW_MS).count();
@@ -144,10 +144,10 @@ mod tests {
 
     #[test]
     fn the_super_with_the_validators_takes_over() {
-        let mut watch = HandoverWatch::default();
+        let mut watch = StepDownWatch::default();
         let cut_off = situation(true, &[(true, LONG_MS), (true, None)]);
         assert_eq!(watch.update(0, &cut_off), None);
-        let expected = Handover { to: NodeId([2; 32]), obstacle: Obstacle::MissingValidators };
+        let expected = StepDown { to: NodeId([2; 32]), obstacle: Obstacle::MissingValidators };
         assert_eq!(watch.update(15_000, &cut_off), Some(expected));
 
         let targets = [0, 1].map(|handovers| {
