@@ -181,7 +181,10 @@ fn a_set_that_was_published_without_keys_needs_them_to_be_reopened() {
     world.restore_backup(21, None);
     world.start_restored();
     add_facts(&mut world, published);
-    assert!(matches!(reopen(&mut world, 1, None), Err(Rejection::Malformed { what, .. }) if what.contains("import")));
+    assert!(matches!(
+        reopen(&mut world, 1, None),
+        Err(Rejection::Malformed { cure: Some(crate::Cure::ImportKeys), .. })
+    ));
 
     world.operate("", Operation::ImportSets(with_keys.sets)).reply.unwrap();
     assert_eq!(reopen(&mut world, 1, None), Ok(Reply::Changed { count: 1 }));

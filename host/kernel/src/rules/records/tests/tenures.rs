@@ -170,7 +170,10 @@ fn a_set_that_is_known_only_as_withdrawn_needs_its_keys_to_be_reinstated() {
     world.restore_backup(21, None);
     world.start_restored();
     add_facts(&mut world, published);
-    assert!(matches!(reinstate(&mut world, 1), Err(Rejection::Malformed { what, .. }) if what.contains("import")));
+    assert!(matches!(
+        reinstate(&mut world, 1),
+        Err(Rejection::Malformed { cure: Some(crate::Cure::ImportEarlierKeys), .. })
+    ));
 
     add_facts(&mut world, with_keys);
     assert!(limits(&world).hides_keys(1));
