@@ -146,6 +146,7 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
         Err(Rejection::StaleSettlement { settled, why }) => {
             format!("refused after round {settled}: {}", replace_digests(world, why))
         }
+        Err(Rejection::Malformed { what, cure: None }) => format!("refused Malformed {{ what: {what:?} }}"),
         Err(Rejection::Expired { now_ms }) => format!("refused expired: it is {}", relative_time(world, *now_ms)),
         Err(Rejection::ExpiresTooLate { latest_ms }) => {
             format!("refused: the latest expiry is {}", relative_time(world, *latest_ms))
