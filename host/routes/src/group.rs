@@ -7,7 +7,6 @@ use api::problem::{Code, Problem};
 use api::{hint, op};
 use axum::extract::State;
 use axum::http::StatusCode;
-use config;
 use config::PeerAddress;
 use kernel::base::limits::REASON_BYTES;
 use kernel::model::members::is_printable;

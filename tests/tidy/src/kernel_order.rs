@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::root;
 use crate::source::{code_in, first_word, listed_modules};
 
 /// The modules that serve only tests, and may use all others.
@@ -153,14 +154,16 @@ fn no_call_of_a_method_of_the_state_runs_upwards() {
 
 #[test]
 fn only_its_own_subject_changes_a_row_directly() {
+    let state = std::fs::read_to_string(root().join("host/kernel/src/state.rs")).unwrap();
+    let parts: Vec<&str> = words_after(&state, "\n    pub ").collect();
+    assert!(parts.contains(&"ledger"), "{parts:?}");
+
     let mut findings = Vec::new();
     for (file, text) in kernel_code().into_iter().filter(|(file, _)| first_word(file) != "state") {
         let own = state_methods(&text).map(|block| unbroken(block).replace("self.", "state."));
         let text = own.chain([unbroken(&text)]).collect::<String>();
-        for rest in
-            text.split("state.").skip(1).filter(|rest| rest.split_at(first_word(rest).len()).1.starts_with(" = "))
-        {
-            findings.push(format!("{file} replaces state.{}: that would record no changed row", first_word(rest)));
+        for part in parts.iter().filter(|part| text.contains(&format!("state.{part} = "))) {
+            findings.push(format!("{file} replaces state.{part}: that would record no changed row"));
         }
         for (part, writers) in WRITERS {
             let is_writer = writers.iter().any(|writer| file.starts_with(writer));

@@ -31,6 +31,11 @@ const DECIDING_CODE: [&str; 15] = [
     "roles/validator/src/super_streams",
 ];
 
+/// The rules in `legacy` are frozen, so they keep their form.
+fn todays_code(path: &Path) -> Option<(String, Vec<String>)> {
+    product_code(path).filter(|(name, _)| !name.contains("/legacy"))
+}
+
 /// What to write instead of a line; `None` if it is plain. A long assignment continues in the `next` line.
 fn advice(line: &str, next: &str) -> Option<&'static str> {
     let line = line.trim();
@@ -131,7 +136,7 @@ fn deciding_code_has_parentheses_between_and_and_or() {
     let mut findings = Vec::new();
     for start in DECIDING_CODE {
         let has_start = |path: &Path| path.strip_prefix(&host).unwrap().to_str().unwrap().starts_with(start);
-        let code: Vec<_> = paths.iter().filter(|path| has_start(path)).filter_map(|path| product_code(path)).collect();
+        let code: Vec<_> = paths.iter().filter(|path| has_start(path)).filter_map(|path| todays_code(path)).collect();
         assert!(!code.is_empty(), "{start} has no code");
         for (name, lines) in code {
             for line in mixed_lines(&lines.join("\n")) {
@@ -171,7 +176,7 @@ fn the_rules_of_judgement_have_plain_conditions_and_assignments() {
         let paths = files(&folder, ".rs");
         assert!(!paths.is_empty(), "{} has no code", folder.display());
         for path in paths {
-            let Some((name, lines)) = product_code(&path) else { continue };
+            let Some((name, lines)) = todays_code(&path) else { continue };
             for (at, line) in lines.iter().enumerate() {
                 if let Some(advice) = advice(line, lines.get(at + 1).map_or("", String::as_str)) {
                     findings.push(format!("{name}:{}: {advice}", at + 1));

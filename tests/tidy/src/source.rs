@@ -14,7 +14,7 @@ pub fn product_code(path: &Path) -> Option<(String, Vec<String>)> {
         return None;
     }
     let text = std::fs::read_to_string(path).unwrap();
-    let lines = text.lines().take_while(|line| *line != "mod tests {").map(str::to_owned).collect();
+    let lines = text.lines().take_while(|line| !line.ends_with("mod tests {")).map(str::to_owned).collect();
     Some((name.to_owned(), lines))
 }
 

@@ -131,13 +131,7 @@ mod tests {
             let words: Vec<String> = entry.split(' ').map(Into::into).collect();
             let [kind, by, digest] = <[String; 3]>::try_from(words).unwrap();
             let reason = Some(if digest == "other" { "lenient" } else { "strict" }.into());
-            ChangeView {
-                kind: Typed::read(kind.into()),
-                by: by.into(),
-                to: Some(digest),
-                reason,
-                ..ChangeView::default()
-            }
+            ChangeView { kind: Typed::read(kind), by: by.into(), to: Some(digest), reason, ..ChangeView::default() }
         };
 
         let policies = ["a", "b"].map(|digest| ((Slot::Ban, digest.into()), String::new())).into();

@@ -78,19 +78,19 @@ impl StoredRows {
     }
 
     fn add_history(&mut self, row: &impl Encode<()>) {
-        self.history = Digest::of(&to_bytes(&(self.history, row)));
+        self.history = Digest::of(&to_bytes((self.history, row)));
     }
 
     /// The digest of all stored bytes.
     pub(crate) fn digest(&self) -> Digest {
         fn shared<K: Encode<()>, V: ?Sized + Encode<()>>(rows: &BTreeMap<K, std::sync::Arc<V>>) -> Vec<u8> {
-            rows.iter().flat_map(|(key, row)| to_bytes(&(key, &**row))).collect()
+            rows.iter().flat_map(|(key, row)| to_bytes((key, &**row))).collect()
         }
 
         let tables = [
-            to_bytes(&(&self.meta, &self.profiles, &self.hot, &self.wallets, &self.slots, &self.policies)),
-            to_bytes(&(&self.uploads, &self.memory, &self.validators, &self.answered, &self.payouts, self.history)),
-            self.usage.iter().flat_map(|(key, usage)| to_bytes(&(key.day, key.author, usage))).collect(),
+            to_bytes((&self.meta, &self.profiles, &self.hot, &self.wallets, &self.slots, &self.policies)),
+            to_bytes((&self.uploads, &self.memory, &self.validators, &self.answered, &self.payouts, self.history)),
+            self.usage.iter().flat_map(|(key, usage)| to_bytes((key.day, key.author, usage))).collect(),
             shared(&self.pasts),
             shared(&self.components),
             shared(&self.batches),
