@@ -1,6 +1,6 @@
 //! The node's config: one TOML file, read and checked as a whole.
 //!
-//! [`load`] returns either a [`Config`] whose every value is usable, or all problems at once, each with its line and a
+//! [`load()`] returns either a [`Config`] whose every value is usable, or all problems at once, each with its line and a
 //! hint. One table, in `keys.rs`, defines the keys and their fields. `read.rs` collects the values, and `build.rs`
 //! checks them against each other. The file that `init` writes comes from the same table.
 //!
@@ -8,7 +8,7 @@
 //! double underscore are no error, because container platforms set such variables automatically; see `warnings.rs`.
 //!
 //! The crate also has what a config refers to and what its messages need: the [`builtin`] policies, programs
-//! ([`CommandLine`]), JSON as people write it ([`json_input`]), times and amounts as [`text`], and the limited reading of
+//! ([`CommandLine`]), JSON as people write it ([`json_input`]), and the limited reading of
 //! users' files ([`input`]).
 //!
 //! Invariant: no TOML type leaves this crate.

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::{Action, ActionKind};
 
-/// Joins texts, actions and other hints to a [`Hint`](crate::action::Hint).
+/// Joins texts, actions and other hints to a [`Hint`].
 ///
 /// A command that lacks an option leaves out all that is listed together with the option. So give an option's clause a
 /// `hint!` of its own: `hint!["wait", hint![", or add ", Force]]`.

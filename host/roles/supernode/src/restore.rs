@@ -43,7 +43,7 @@ pub struct RestoreOptions<'a> {
     pub previous: Previous<'a>,
     /// Whether a cluster in the data folder moves away, instead of preventing the restore.
     pub replaces: bool,
-    /// Whether the other supers may [`rejoin`].
+    /// Whether the other supers may [`rejoin()`].
     pub keeps_supers: bool,
     /// Whether to restore without asking if the group works.
     pub is_forced: bool,

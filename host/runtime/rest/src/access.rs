@@ -1,11 +1,11 @@
 //! Who sent a request, and what it may do.
 //!
 //! An operator uses the admin socket, the node's admin token, or a named token that the supers know by its digest.
-//! Tokens are compared by their digests, so that the response time reveals nothing about them. Each route declares a
-//! [`Right`], and the [`guard`] checks it. A handler takes [`Caller`] or [`OperatorAuth`] only if it needs to know who
-//! is asking.
+//! Tokens are compared by their digests, so that the response time reveals nothing about them. Each operation declares a
+//! [`Right`](api::operation::Right), and the [`guard`] checks it. A handler takes [`Caller`] or [`OperatorAuth`] only if
+//! it needs to know who is asking.
 //!
-//! The key of a node, owner or author signs a [`KeyToken`]. It has no role, and opens only the routes with [`Right::Own`].
+//! The key of a node, owner or author signs a [`KeyToken`]. It has no role, and opens only the routes with the right `Own`.
 
 mod admin_token;
 mod cross_site;

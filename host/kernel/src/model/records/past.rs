@@ -13,7 +13,7 @@ use crate::{Feature, FeatureLevel, Genesis, NodeId};
 /// How long an incarnation can sign after its restore, ms. Its clocks may have been ahead, or its supers may still run.
 const GRACE_MS: u64 = 24 * 3_600_000;
 
-/// Stored from [`Feature::IncarnationEnds`](crate::Feature::IncarnationEnds) on.
+/// Stored from [`Feature::IncarnationEnds`] on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IncarnationEnd {
     /// The latest `ordered_ms` or time of a statement that the incarnation's sets can prove, ms since 1970.

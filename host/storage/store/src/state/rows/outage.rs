@@ -1,6 +1,6 @@
 //! The outages that have ended, in the order in which they were stored.
 //!
-//! Invariant: they stay as long as the days of [presence](super::presence), and do not count towards the limits of
+//! Invariant: they stay as long as the days of [`presence`], and do not count towards the limits of
 //! history.
 
 use std::ops::{Bound, ControlFlow};
