@@ -51,7 +51,6 @@ pub mod problem;
 pub mod records;
 pub mod restore;
 pub mod rounds;
-pub mod saved_keys;
 pub mod sentences;
 pub mod settings;
 pub mod sorting;

@@ -1,10 +1,14 @@
 //! The directory, and the price of a record.
 
+mod imports;
+
 use api::directory::{Directory, EarlierEntry, SetEntry, SuperEntry, TenureEntry, ValidatorEntry, ValidatorSet};
 use api::records::{RecordFeeView, RecordRange};
 use kernel::model::records::SetLimits;
 use kernel::rules::records::fee::RecordFee;
 use kernel::{ClusterId, NodeId, State};
+
+pub use imports::imported_sets;
 
 /// Builds the directory from the state. `now_ms` is ms since 1970.
 pub fn directory(state: &State, now_ms: u64) -> Directory {
@@ -79,6 +83,3 @@ pub fn record_fee_view(state: &State) -> RecordFeeView {
     let RecordFee { each, per_kib } = RecordFee::of(&state.policies.tariff);
     RecordFeeView { each, per_kib }
 }
-
-#[cfg(test)]
-mod tests;

@@ -262,7 +262,7 @@ fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
     let others = ["b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
     until("all four in its directory", || {
         let keys = fs::read(alone.folder.join("data/directory.json")).ok()?;
-        let (directory, _) = Directory::open(&keys).unwrap();
+        let (directory, _) = trust::open_directory(&keys).unwrap();
         (directory.validators.set.len() == 4).then_some(())
     });
 

@@ -133,12 +133,13 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("host/views", &["kernel", "wire", "store", "config", "api"]),
+    ("host/runtime/trust", &["kernel", "api", "views"]),
     ("host/runtime/local", &["store", "config"]),
-    ("host/runtime/net", &["kernel", "wire", "config", "api", "local"]),
+    ("host/runtime/net", &["kernel", "wire", "config", "api", "trust", "local"]),
     ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "views", "local", "net"]),
     ("host/runtime/notify", &["kernel", "config", "api", "views", "local", "net", "rest"]),
     ("host/runtime/lifecycle", &["kernel", "store", "config", "api", "local", "net", "rest", "notify"]),
-    ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "views", "local", "net", "rest"]),
+    ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "trust", "views", "local", "net", "rest"]),
     (
         "host/roles/follower",
         &["kernel", "wire", "store", "config", "api", "local", "net", "rest", "notify", "server", "records"],
@@ -155,13 +156,13 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "host/roles/supernode",
         &[
-            "kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "views", "local", "net", "rest",
-            "notify", "server", "compiler",
+            "kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "trust", "views", "local", "net",
+            "rest", "notify", "server", "compiler",
         ],
     ),
     (
         "host/routes",
-        &["kernel", "wire", "store", "policy", "raft", "config", "api", "views", "net", "rest", "supernode"],
+        &["kernel", "wire", "store", "policy", "raft", "config", "api", "trust", "views", "net", "rest", "supernode"],
     ),
     (
         "host/node",
@@ -190,7 +191,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     (
         "host/commands",
-        &["kernel", "wire", "store", "config", "api", "views", "local", "net", "rest", "notify", "server", "follower"],
+        &[
+            "kernel", "wire", "store", "config", "api", "trust", "views", "local", "net", "rest", "notify", "server",
+            "follower",
+        ],
     ),
     ("host/follower-cli", &["kernel", "config", "net", "follower", "supernode", "node", "commands"]),
     (
@@ -205,6 +209,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "raft",
             "config",
             "api",
+            "trust",
             "views",
             "local",
             "net",

@@ -236,7 +236,7 @@ async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure>
 
 async fn read_directory(api: &ApiClient) -> Result<Directory, Failure> {
     let envelope = api.get(op::Directory).await?.to_string();
-    Directory::open(envelope.as_bytes()).map(|(directory, _)| directory).map_err(|_| no_directory(api))
+    trust::open_directory(envelope.as_bytes()).map(|(directory, _)| directory).map_err(|_| no_directory(api))
 }
 
 fn no_directory(api: &ApiClient) -> Failure {

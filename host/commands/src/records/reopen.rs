@@ -1,11 +1,12 @@
 //! `validators reopen`: makes proofs valid again that a restore has left outside the limits of their set.
 
 use api::change::Changed;
-use api::directory::{KnownSet, SetName};
+use api::directory::SetName;
 use api::op;
 use api::records::ReopenSetBody;
 use clap::Args;
 use kernel::model::records::Tenure;
+use trust::KnownSet;
 
 use super::sets::{NEW_KEYS_ADVICE, find_set, read_directory, sets_text};
 use crate::failure::Failure;

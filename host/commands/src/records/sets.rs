@@ -1,7 +1,7 @@
 //! Shows and withdraws the earlier sets of validators.
 
 use api::change::Changed;
-use api::directory::{Directory, KnownSet, SetName, SetStatus, TenureView, parse_genesis};
+use api::directory::{Directory, SetName, SetStatus, TenureView, parse_genesis};
 use api::json::to_json;
 use api::op;
 use api::operation::Call;
@@ -11,6 +11,7 @@ use kernel::NodeId;
 use kernel::model::records::validators::least_quorum;
 use kernel::model::records::{Span, Tenure};
 use serde::Serialize;
+use trust::KnownSet;
 
 use super::saved::keys::open_keys;
 use crate::client::ApiClient;
@@ -75,7 +76,7 @@ pub struct ListSets {
 impl ListSets {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let directory: Directory = self.connection.api()?.read(op::ValidatorKeys).await?;
-        let sets: Vec<KnownSet<'_>> = directory.known_sets().collect();
+        let sets: Vec<KnownSet<'_>> = trust::known_sets(directory).collect();
 
         let views: Vec<SetView> = sets.iter().map(SetView::of).collect();
         self.connection.output.print(&serde_json::json!({ "sets": to_json(&views) }), |_| sets_text(&sets))
@@ -186,7 +187,7 @@ impl WithdrawSets {
 pub(super) fn find_set(directory: &Directory, name: SetName) -> Result<KnownSet<'_>, Failure> {
     let current = parse_genesis(&directory.cluster);
     let name = SetName { genesis: name.genesis.filter(|genesis| Some(*genesis) != current), ..name };
-    let set = directory.known_sets().find(|set| set.name == name);
+    let set = trust::known_sets(directory).find(|set| set.name == name);
     set.ok_or_else(|| Failure::new(format!("there is no set {name} of validators"), LIST_HINT))
 }
 
@@ -214,7 +215,7 @@ fn result_text(count: u64, undo: bool) -> String {
 /// A warning about the earlier sets in which a removed validator alone is a quorum; `None` if there are none.
 pub(super) fn lone_signer_warning(directory: &Directory, removed: NodeId) -> Option<String> {
     let key = removed.to_string();
-    let mut sets: Vec<KnownSet<'_>> = directory.known_sets().collect();
+    let mut sets: Vec<KnownSet<'_>> = trust::known_sets(directory).collect();
     sets.retain(|set| set.entry.keys.contains(&key) && least_quorum(set.entry.keys.len()) == 1);
     if sets.is_empty() {
         return None;

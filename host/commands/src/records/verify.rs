@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::directory::{Directory, SetError, Signers};
+use api::directory::Directory;
 use api::json::to_json;
 use api::records::RecordView;
 use base64::Engine as _;
@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use kernel::model::records::{Certificate, ProofScope};
 use serde_json::Value;
+use trust::{SetError, Signers};
 
 use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
@@ -338,7 +339,7 @@ impl RecordVerifier<'_> {
             return Err(Failure { hint: Some(hint.into()), ..failure });
         }
 
-        let signers = keys.signers_of(&ProofScope::of_batch(certificate));
+        let signers = trust::signers_of(keys, &ProofScope::of_batch(certificate));
         let Signers { keys, quorum } = signers.map_err(|error| set_failure(error, |why| invalid(digest, why)))?;
         certificate.check(&keys, quorum).map_err(|why| invalid(digest, &why.to_string()))?;
         Ok(certificate.times.as_ref().and_then(|times| times.seen_by_ms(quorum)))

@@ -9,11 +9,12 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::directory::{Directory, Signers, ValidatorEntry};
+use api::directory::{Directory, ValidatorEntry};
 use api::op;
 use kernel::model::records::{ProofScope, RecordSet, SealedBatch};
 use kernel::restore::backup::inventory::DueRecords;
 use tokio::time::{Instant, sleep};
+use trust::Signers;
 use wire::records::{MESSAGE_BYTES, read_import};
 
 use crate::client::ApiClient;
@@ -163,7 +164,7 @@ impl Copier<'_> {
 }
 
 fn prove(batch: &SealedBatch, directory: &Directory) -> Result<(), String> {
-    let signers = directory.signers_of(&ProofScope::of_batch(&batch.certificate));
+    let signers = trust::signers_of(directory, &ProofScope::of_batch(&batch.certificate));
     let Signers { keys, quorum } = signers.map_err(|error| error.to_string())?;
     batch.check(&keys, quorum).map_err(|error| error.to_string())
 }

@@ -5,13 +5,13 @@ use api::directory::{self, ImportedSets, SetName};
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
 use api::records::{ReopenSetBody, SetsBody};
-use api::saved_keys::SavedKeys;
 use axum::extract::{Request, State};
 use kernel::Operation;
 use kernel::model::records::SetId;
 use rest::input::{JsonBody as Body, QueryParams};
 use rest::parameters::envelope_body;
 use serde::Deserialize;
+use trust::SavedKeys;
 use utoipa::IntoParams;
 
 use crate::App;
@@ -43,7 +43,7 @@ pub async fn import_sets(
         (views::directory(state, state.clock.stamp_ms), state.records.validators.earlier_sets().to_vec())
     });
     let (current, before) = read.await?.body;
-    let saved = SavedKeys::open(&envelope, &current)?.directory.record_facts();
+    let saved = trust::record_facts(&SavedKeys::open(&envelope, &current)?.directory);
 
     // A super of an earlier release could not decode fields that its feature level lacks.
     let saved = saved.for_level(app.part.group.read(|state| state.settings.level)).sets;
@@ -52,7 +52,7 @@ pub async fn import_sets(
     let ChangeResponse(status, Changed { changed, .. }) = apply_change(&app, by, String::new(), operation).await?;
 
     let imported = app.read_changed(move |state| {
-        ImportedSets::between(changed, &before, state.records.validators.earlier_sets(), &saved)
+        views::imported_sets(changed, &before, state.records.validators.earlier_sets(), &saved)
     });
     Ok(ChangeResponse(status, imported.await?))
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
+use api::directory::{Directory, parse_genesis, same_cluster_id};
 use config::PeerAddress;
 use futures_util::TryFutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
@@ -19,6 +19,7 @@ use local::retry::RetryDelay;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use trust::DirectoryError;
 use wire::stagger::first_success;
 
 use crate::call::CallError;
@@ -197,7 +198,7 @@ impl DirectoryCache {
         cluster: &str,
         restore_signers: &BTreeSet<NodeId>,
     ) -> Result<Arc<Directory>, DirectoryError> {
-        let (directory, signer) = Directory::open(&envelope)?;
+        let (directory, signer) = trust::open_directory(&envelope)?;
         let before = self.inner.current.borrow().clone();
         if self.known().is_removed(signer) {
             return Err(DirectoryError::RemovedSigner(signer));
@@ -214,7 +215,7 @@ impl DirectoryCache {
             || self.known().cluster().is_none()
                 && before.as_ref().is_some_and(|before| directory.is_restored_from(&before.cluster));
         if is_restored {
-            directory.check_trust(signer, restore_signers, &directory.cluster, self.platform().time_ms())?;
+            trust::check_directory(&directory, signer, restore_signers, &directory.cluster, self.platform().time_ms())?;
             self.known().follow_restored(&presented, &ancestors).map_err(|error| malformed(&error))?;
         } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
             // The sender belongs to an earlier incarnation that still runs.
@@ -227,7 +228,7 @@ impl DirectoryCache {
         if before.is_none() || is_restored {
             trusted.extend(directory.super_keys());
         }
-        directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
+        trust::check_directory(&directory, signer, &trusted, cluster, self.platform().time_ms())?;
         self.known().learn_ancestors(&presented, &ancestors);
 
         let directory = Arc::new(directory);
@@ -357,7 +358,7 @@ fn store(file: &Path, envelope: &[u8], first_of: Option<&ClusterId>) -> io::Resu
 
 /// A stored envelope and its directory. Logs why an existing file cannot be used.
 fn read_stored(file: &Path) -> io::Result<(Vec<u8>, Directory)> {
-    let read = std::fs::read(file).and_then(|envelope| match Directory::open(&envelope) {
+    let read = std::fs::read(file).and_then(|envelope| match trust::open_directory(&envelope) {
         Ok((directory, _)) => Ok((envelope, directory)),
         Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, error.to_string())),
     });

@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::action::ActionKind;
-use api::directory::{self, Directory, ImportedSets, SetError, Signers};
+use api::directory::{self, Directory, ImportedSets};
 use api::envelope::Envelope;
 use api::hint;
 use api::json::to_json;
 use api::problem::{Code, Problem};
 use api::records::{ImportRefusal, ImportedRecords, RecordRange, RefusedBatch};
-use api::saved_keys::SavedKeys;
 use axum::Json;
 use axum::extract::{Request, State};
 use kernel::LogIndex;
@@ -21,6 +20,7 @@ use rest::input::body;
 use rest::parameters::envelope_body;
 use rest::store_failed;
 use store::{Records, SealResult, StoreError};
+use trust::{SavedKeys, SetError, Signers};
 use wire::records::{MESSAGE_BYTES, read_import};
 
 use crate::routes::RecordsApp;
@@ -50,12 +50,12 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
     let keys = SavedKeys::open(&envelope, &before)?;
 
     sync.imported_keys().send_replace(Some(keys.envelope.clone()));
-    let saved = keys.directory.record_facts().sets;
+    let saved = trust::record_facts(&keys.directory).sets;
     let after = directory_after(&app, &sync, |directory| {
-        keys.directory.sets_missing_in(directory) == 0 && has_limits_of(directory, &saved)
+        trust::sets_missing_in(&keys.directory, directory) == 0 && has_limits_of(directory, &saved)
     })
     .await?;
-    if keys.directory.sets_missing_in(&after) > 0 {
+    if trust::sets_missing_in(&keys.directory, &after) > 0 {
         let detail =
             format!("the supers have not accepted the keys, which the super {} has signed", keys.signer.short());
         return Err(Problem::new(Code::NotImported, detail).hint(hint![
@@ -66,13 +66,13 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
         ]));
     }
 
-    let changed = keys.directory.sets_missing_in(&before) as u64;
-    Ok(Json(ImportedSets::between(changed, &before.earlier_sets(), &after.earlier_sets(), &saved)))
+    let changed = trust::sets_missing_in(&keys.directory, &before) as u64;
+    Ok(Json(views::imported_sets(changed, &trust::earlier_sets(&before), &trust::earlier_sets(&after), &saved)))
 }
 
 /// Whether the saved tenures and decisions would change nothing more in a directory.
 fn has_limits_of(directory: &Directory, saved: &[EarlierSets]) -> bool {
-    let known = directory.earlier_sets();
+    let known = trust::earlier_sets(directory);
     !known.iter().any(|known| saved.iter().any(|saved| saved.genesis == known.genesis && saved.has_new_limits(known)))
 }
 
@@ -114,7 +114,7 @@ fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<Signers, Imp
     if cluster == directory.cluster && batch.log_index.0 > directory.version {
         return Err(ImportRefusal::UnknownPlace);
     }
-    directory.signers_of(&ProofScope::of_batch(&batch.certificate)).map_err(|error| match error {
+    trust::signers_of(directory, &ProofScope::of_batch(&batch.certificate)).map_err(|error| match error {
         SetError::Unknown(_) => ImportRefusal::UnknownSet,
         SetError::Withdrawn(_) => ImportRefusal::WithdrawnSet,
         SetError::OutsideTenure(..) | SetError::AfterEnd { .. } => ImportRefusal::OutsideTenure,

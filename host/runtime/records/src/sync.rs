@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::{Directory, SetError, Signers, ValidatorSet};
+use api::directory::{Directory, ValidatorSet};
 use api::records::RecordRange;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
@@ -47,6 +47,7 @@ use store::{KEEP_SIGNED_ROOTS, SealResult, StoreError};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use trust::{SetError, Signers};
 
 use crate::feed::SealedFeed;
 use crate::stores::RecordStores;
@@ -291,7 +292,7 @@ impl RecordSync {
     /// The keys that must have signed a certificate. Only an unknown set is worth a wait for a newer directory.
     async fn signers_of(&self, certificate: &Certificate) -> Result<Signers, AcceptError> {
         let proof = ProofScope::of_batch(certificate);
-        let found = self.look_up(|directory| match directory.signers_of(&proof) {
+        let found = self.look_up(|directory| match trust::signers_of(directory, &proof) {
             Err(SetError::Unknown(_)) => None,
             decided => Some(decided),
         });

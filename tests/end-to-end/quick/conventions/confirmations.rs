@@ -137,7 +137,7 @@ fn prepare_nodes(site: &Site) {
 
 /// Writes the name that the first set will have after a restore, and a keys file in which the second set lacks a key.
 fn prepare_sets(site: &Site) {
-    let (mut keys, _) = Directory::open(operate(site, "validators keys").as_bytes()).unwrap();
+    let (mut keys, _) = trust::open_directory(operate(site, "validators keys").as_bytes()).unwrap();
     write(site, "set", &format!("{}:1", keys.cluster.split_once('#').unwrap().1));
     keys.validators.sets[1].keys.pop();
     write(site, "other.json", &json!(NodeKey::from_seed(&[7; 32]).sign_directory(&keys)).to_string());

@@ -181,7 +181,7 @@ fn records_that_a_limit_has_just_deleted_are_no_gap() {
     seal_record(&validator, "a");
     seal_record(&validator, "b");
     until("the logged deletion", || {
-        let (keys, _) = Directory::open(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
+        let (keys, _) = trust::open_directory(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
         (!keys.validators.given_up.is_empty()).then_some(())
     });
     seal_record(&validator, "c");

@@ -41,7 +41,7 @@ fn saved_keys_prove_the_sets_that_a_backup_lacks() {
     site.run_ok(&words("validators remove two"));
     seal_record(&one, "third set");
     fs::write(one.folder.join("all.jsonl"), export(&one)).unwrap();
-    let (last, _) = Directory::open(keys().as_bytes()).unwrap();
+    let (last, _) = trust::open_directory(keys().as_bytes()).unwrap();
     let foreign = Directory { cluster: format!("lab#{}", "01".repeat(16)), ..last.clone() };
     for (name, directory) in [("last.json", last), ("foreign.json", foreign)] {
         let envelope = NodeKey::from_seed(&[7; 32]).sign_directory(&directory);

@@ -162,7 +162,7 @@ fn after_a_restore_an_import_names_its_changes_and_an_admin_reopens_a_set() {
 
     // These keys have a later withdrawal, and another second set.
     site.run_ok(&words("validators withdraw 1 --reason trial --yes"));
-    let (mut keys, _) = Directory::open(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
+    let (mut keys, _) = trust::open_directory(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
     let dropped_key = keys.validators.sets[1].keys.pop().unwrap();
     let envelope = NodeKey::from_seed(&[7; 32]).sign_directory(&keys);
     fs::write(site.folder.join("other.json"), json!(envelope).to_string()).unwrap();

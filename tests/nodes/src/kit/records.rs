@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api::directory::SetError;
 use api::header::{Header, random_nonce};
 use config::{Config, Role};
 use kernel::base::envelope::RECORD_TYPE;
@@ -16,6 +15,7 @@ use server::Node;
 use store::Disk;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use trust::SetError;
 use validator::ValidatorPart;
 use validator::signer::ValidatorFaults;
 use wire::records::{RecordWithProof, record_with_proof};
@@ -137,7 +137,7 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     record.proof.check(digest).unwrap();
     let directory = part.directory.borrow().clone();
     let certificate = &record.proof.certificate;
-    match directory.map(|it| it.signers_of(&ProofScope::of_batch(certificate))) {
+    match directory.map(|it| trust::signers_of(it, &ProofScope::of_batch(certificate))) {
         None | Some(Err(SetError::Unknown(_))) => {}
         Some(signers) => signers.map(|it| certificate.check(&it.keys, it.quorum)).unwrap().unwrap(),
     }

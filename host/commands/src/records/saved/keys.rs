@@ -23,7 +23,7 @@ pub fn read_keys(file: &Path) -> Result<(Directory, Option<Envelope>), Failure> 
 /// Decodes a directory with or without its envelope.
 pub fn open_keys(text: &str) -> Result<(Directory, Option<Envelope>), String> {
     if let Ok(envelope) = serde_json::from_str(text) {
-        let (directory, _) = Directory::open(text.as_bytes()).map_err(|error| error.to_string())?;
+        let (directory, _) = trust::open_directory(text.as_bytes()).map_err(|error| error.to_string())?;
         return Ok((directory, Some(envelope)));
     }
     match serde_json::from_str(text) {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use api::directory::{Directory, KnownSet, SetStatus, parse_genesis};
+use api::directory::{Directory, SetStatus, parse_genesis};
 use api::json::to_json;
 use kernel::model::records::SetId;
 use serde::Serialize;
 use serde_json::Value;
+use trust::KnownSet;
 
 use crate::records::sets::SetView;
 use crate::text::pluralize;
@@ -58,7 +59,7 @@ impl Reliance {
 
     fn earlier_sets<'a>(&'a self, keys: &'a Directory) -> impl Iterator<Item = (KnownSet<'a>, u64)> {
         let current = parse_genesis(&keys.cluster);
-        keys.known_sets().filter(|set| set.status != SetStatus::Present).filter_map(move |set| {
+        trust::known_sets(keys).filter(|set| set.status != SetStatus::Present).filter_map(move |set| {
             let id = SetId { genesis: set.name.genesis.or(current)?, version: set.name.version };
             Some((set, *self.0.get(&id)?))
         })

@@ -1,6 +1,6 @@
 //! Checks the output of `statement get` offline.
 
-use api::directory::{Directory, Signers};
+use api::directory::Directory;
 use api::points::HoldingView;
 use api::typed::Typed;
 use kernel::model::points::{SignedStatement, Statement};
@@ -8,6 +8,7 @@ use kernel::model::records::{ProofScope, SetId};
 use kernel::rules::points::statement::{Holding, HoldingProof};
 use kernel::{LogIndex, Points, RoundId, Standing};
 use serde_json::Value;
+use trust::Signers;
 
 use super::reliance::Reliance;
 use super::set_failure;
@@ -47,7 +48,7 @@ fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<SetId, Fai
             return Err(invalid(view, &format!("it belongs to {cluster}, the keys to {}", keys.cluster)));
         }
         Some(keys) => {
-            let signers = keys.signers_of(&ProofScope::of_statement(statement));
+            let signers = trust::signers_of(keys, &ProofScope::of_statement(statement));
             signers.map_err(|error| set_failure(error, |why| invalid(view, why)))?
         }
         None => {

@@ -259,7 +259,7 @@ impl Cluster {
         self.apply(&Command::Restore(Box::new(restore)));
         self.operate(Operation::Recover(Box::new(Recovery::OpenSets(open_sets))));
         self.apply(&testing::start_term(self.state.group.term.0 + 1, key(100).id(), self.now_ms));
-        self.apply(&Command::AddRecordFacts(Box::new(last.record_facts())));
+        self.apply(&Command::AddRecordFacts(Box::new(trust::record_facts(&last))));
 
         self.last_sealed = 0;
         self.add_missing(&returning);
@@ -303,7 +303,7 @@ impl Cluster {
 
     /// Lets the saved keys count, and reopens the sets that `verify` names. Returns their number.
     fn follow_advice(&mut self, saved: &Directory) -> usize {
-        let saved = saved.record_facts().sets;
+        let saved = trust::record_facts(&saved).sets;
         if !KeyConflict::between(self.state.records.validators.earlier_sets(), &saved).is_empty() {
             self.operate(Operation::ReplaceSets(saved));
         }
@@ -376,7 +376,7 @@ impl Cluster {
         }
 
         let real = StatementTree::of(&self.state).statement;
-        let tenure = self.directory().set_of(&real.cluster, set_version).unwrap().tenure;
+        let tenure = trust::set_of(&self.directory(), &real.cluster, set_version).unwrap().tenure;
         let time_ms = tenure.and_then(|tenure| tenure.times_ms).map_or(self.now_ms, |span| span.first);
         let next_round = self.state.ledger.statement.map_or(RoundId(1), |last| last.round.next());
         for round in self.own_rounds.last().copied().into_iter().chain([next_round]) {

@@ -311,20 +311,20 @@ fn every_changed_byte_is_detected() {
 fn every_changed_byte_of_a_directory_is_detected() {
     let (_, directory) = sample(Verdict::Signed);
     let envelope = serde_json::to_vec(&key(5).sign_directory(&directory)).unwrap();
-    let (read, signer) = Directory::open(&envelope).unwrap();
+    let (read, signer) = trust::open_directory(&envelope).unwrap();
     assert_eq!((read, signer), (directory.clone(), key(5).id()));
 
     for at in 0..envelope.len() {
         let mut changed = envelope.clone();
         changed[at] ^= 1;
-        let Ok((read, signer)) = Directory::open(&changed) else { continue };
+        let Ok((read, signer)) = trust::open_directory(&changed) else { continue };
         assert!(read == directory && signer == key(5).id(), "byte {at}");
     }
 
     let trusts = BTreeSet::from([key(5).id()]);
     let now_ms = 1;
     let check_trust = |named: &str, trusts: &BTreeSet<NodeId>, now_ms| {
-        directory.check_trust(key(5).id(), trusts, named, now_ms).map_err(|error| error.to_string())
+        trust::check_directory(&directory, key(5).id(), trusts, named, now_ms).map_err(|error| error.to_string())
     };
     assert_eq!(check_trust("lab", &trusts, now_ms), Ok(()));
     assert_eq!(check_trust(&directory.cluster, &trusts, now_ms), Ok(()));

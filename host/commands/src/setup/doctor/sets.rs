@@ -1,6 +1,7 @@
 //! Names the earlier sets of validators with which fewer keys than today can forge a proof.
 
-use api::directory::{Directory, KnownSet};
+use api::directory::Directory;
+use trust::KnownSet;
 
 use super::Finding;
 use crate::records::sets::withdraw_command;
@@ -11,7 +12,7 @@ const NAMED_SETS: usize = 20;
 
 pub(super) fn check(directory: &Directory) -> Option<Finding> {
     let present = directory.validators.set.len();
-    let mut sets: Vec<KnownSet<'_>> = directory.known_sets().collect();
+    let mut sets: Vec<KnownSet<'_>> = trust::known_sets(directory).collect();
     sets.retain(|set| !set.has_known_tenure() && (1..present).contains(&set.entry.keys.len()));
     if sets.is_empty() {
         return None;

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use api::directory::Signers;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::rules::records::absence::Unsearched;
@@ -16,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::timeout;
 use tonic::transport::Channel;
+use trust::Signers;
 use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, Fetched, RecordQuery, RecordWithProof, SearchPage};

@@ -5,11 +5,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::{Directory, KnownSet};
+use api::directory::Directory;
 use kernel::Genesis;
 use kernel::model::records::{Attestation, RecordSet, Span, Tenure};
 use kernel::rules::records::copies::Holdings;
 use tokio::time::timeout;
+use trust::KnownSet;
 
 use super::{AcceptError, RecordSync};
 
@@ -23,7 +24,8 @@ impl RecordSync {
     /// Whether a stored batch must not be sent. This applies with the directory, before the stores have noted it.
     pub fn is_withdrawn(&self, signed: &Attestation) -> bool {
         let directory = self.directory.borrow();
-        let set = directory.as_ref().and_then(|directory| directory.set_of(&signed.cluster, signed.set_version));
+        let set =
+            directory.as_ref().and_then(|directory| trust::set_of(directory, &signed.cluster, signed.set_version));
         set.is_some_and(|set| set.is_withdrawn())
     }
 
@@ -39,7 +41,7 @@ impl RecordSync {
     /// The records that the withdrawn sets can have sealed.
     pub(super) fn withdrawn_tenures(&self) -> RecordSet {
         let mut records = RecordSet::default();
-        for set in self.directory.borrow().iter().flat_map(|it| it.known_sets()).filter(KnownSet::is_withdrawn) {
+        for set in self.directory.borrow().iter().flat_map(|it| trust::known_sets(it)).filter(KnownSet::is_withdrawn) {
             if let Some(span) = set.tenure.unwrap_or(Tenure::UNLIMITED).records {
                 records.insert(set.name.genesis.unwrap_or(self.cluster.genesis), span.numbers());
             }
@@ -105,7 +107,7 @@ impl RecordSync {
 
 fn withdrawn_sets(directory: &Directory, current: Genesis) -> WithdrawnSets {
     let mut sets = WithdrawnSets::new();
-    for set in directory.known_sets().filter(KnownSet::is_withdrawn) {
+    for set in trust::known_sets(directory).filter(KnownSet::is_withdrawn) {
         // Before its tenure was limited, a set could plant a batch with any number.
         let span = set.tenure.filter(|tenure| !tenure.is_unknown).map_or(Some(Span::ALL), |tenure| tenure.records);
         if let Some(span) = span {

@@ -105,12 +105,12 @@ impl Hub {
     }
 
     pub(super) fn receive_directory(&self, node: NodeId, envelope: &[u8]) {
-        let (directory, signer) = match Directory::open(envelope) {
+        let (directory, signer) = match trust::open_directory(envelope) {
             Ok(opened) => opened,
             Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
         };
 
-        let saved = directory.record_facts().sets;
+        let saved = trust::record_facts(directory).sets;
         let conflicts =
             self.inner.group.read(|state| KeyConflict::between(state.records.validators.earlier_sets(), &saved));
         if let Some(conflict) = conflicts.first() {
@@ -249,7 +249,7 @@ fn earlier_facts(state: &State, directory: &Directory) -> Option<RecordFacts> {
     if !same_cluster_id(&directory.cluster, &cluster.id) || directory.cluster == cluster.to_string() {
         return None;
     }
-    state.new_record_facts(directory.record_facts())
+    state.new_record_facts(trust::record_facts(directory))
 }
 
 #[cfg(test)]

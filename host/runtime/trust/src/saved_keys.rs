@@ -1,13 +1,14 @@
 //! The keys that were saved with an export of records: a signed directory, usually from before a restore.
 
+use api::action::{ActionKind, Hint};
+use api::directory::Directory;
+use api::envelope::Envelope;
+use api::hint;
+use api::json::to_json;
+use api::problem::{Code, Problem};
 use kernel::NodeId;
 
-use crate::action::{ActionKind, Hint};
-use crate::directory::Directory;
-use crate::envelope::Envelope;
-use crate::hint;
-use crate::json::to_json;
-use crate::problem::{Code, Problem};
+use crate::open_directory;
 
 fn usual_hint() -> Hint {
     hint!["use the unchanged output of ", ActionKind::ListValidatorKeys, " from this cluster"]
@@ -29,7 +30,7 @@ impl SavedKeys {
     /// keys of another cluster with the same id, and those of a rehearsed restore of the current incarnation.
     pub fn open(envelope: &Envelope, current: &Directory) -> Result<Self, Problem> {
         let envelope = to_json(envelope).to_string().into_bytes();
-        let (directory, signer) = Directory::open(&envelope)
+        let (directory, signer) = open_directory(&envelope)
             .map_err(|error| Problem::new(Code::BadPayload, error.to_string()).hint(usual_hint()))?;
 
         let is_related = directory.ancestors.iter().chain([&directory.cluster]).any(|it| current.has_incarnation(it));

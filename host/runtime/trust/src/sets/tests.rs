@@ -1,10 +1,8 @@
-use api::directory::SetName;
-use kernel::Genesis;
 use kernel::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS};
-use kernel::model::records::{PastRecords, SetLimits, Span, Tenure, Withdrawal};
+use kernel::{Genesis, State};
+use views::directory;
 
 use super::*;
-use crate::directory;
 
 const GENESIS: Genesis = Genesis([7; 16]);
 
@@ -62,7 +60,7 @@ fn a_later_incarnation_learns_the_limits_from_a_directory() {
     let directory: Directory = serde_json::from_str(&text).unwrap();
     let sizes: Vec<usize> = directory.validators.sets.iter().map(|set| set.keys.len()).collect();
     assert_eq!(sizes, [1, 0, 0, 1]);
-    assert_eq!(directory.record_facts().sets[0].limits, Some(limits));
+    assert_eq!(record_facts(&directory).sets[0].limits, Some(limits));
 }
 
 #[test]
@@ -71,14 +69,6 @@ fn a_directory_without_tenures_limits_its_ended_sets_to_its_records() {
     directory.validators.tenures = None;
     directory.validators.sealed = vec![RecordRange { genesis: GENESIS.to_string(), first: 1, last: 7 }];
 
-    let limits = directory.record_facts().sets.remove(0).limits.unwrap();
+    let limits = record_facts(&directory).sets.remove(0).limits.unwrap();
     assert_eq!(limits.tenures, [(1, Tenure::unknown(7, 7, u64::MAX))].into());
-}
-
-#[test]
-fn a_set_is_named_by_its_version_and_an_optional_genesis() {
-    for text in ["3".to_owned(), format!("{GENESIS}:3")] {
-        assert_eq!(text.parse::<SetName>().unwrap().to_string(), text);
-    }
-    assert!(["", "-1", "one", "07:3", "3:"].iter().all(|text| text.parse::<SetName>().is_err()));
 }
