@@ -1,8 +1,8 @@
 //! The steps that hints suggest, as values.
 //!
 //! A [`Hint`] is a text with [`Action`]s in it. The command line shows an action as a command, REST as a route, and the
-//! console as a link, a button, or a command for a machine. The table of [`ActionKind`] has all commands and routes,
-//! and tests compare it with the program's arguments and with `openapi.json`.
+//! console as a link, a button, or a command for a machine. The table of [`ActionKind`] has all commands and operations.
+//! Tests compare its commands with the program's arguments, and its queries with `openapi.json`.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -65,7 +65,7 @@ impl ActionKind {
     /// is shown in capitals. To skip one, pass its name in capitals.
     pub fn of<T: Display>(self, values: impl IntoIterator<Item = T>) -> Action {
         let values = values.into_iter().map(|value| value.to_string());
-        let known = self.placeholders().map(String::from).zip(values).filter(|(name, value)| *value != capitals(name));
+        let known = self.placeholders().into_iter().zip(values).filter(|(name, value)| *value != capitals(name));
         self.render(&self.command().replace('|', ""), known.collect())
     }
 
@@ -78,7 +78,7 @@ impl ActionKind {
         let program = if self.option().is_some() { "" } else { "pingward " };
         let command = fill(shown, |name| arguments.get(name).map_or_else(|| capitals(name), |it| shell_word(it)));
 
-        let route = fill(self.route(), |name| match arguments.get(name) {
+        let route = fill(&self.route(), |name| match arguments.get(name) {
             Some(value) => value.clone(),
             None if placeholders(shown).any(|it| it == name) => capitals(name),
             None => format!("{{{name}}}"),
@@ -95,8 +95,9 @@ impl ActionKind {
     }
 
     /// The names of the values that [`Self::of`] takes.
-    pub fn placeholders(self) -> impl Iterator<Item = &'static str> {
-        placeholders(if self.command().is_empty() { self.route() } else { self.command() })
+    pub fn placeholders(self) -> Vec<String> {
+        let template = if self.command().is_empty() { &self.route() } else { self.command() };
+        placeholders(template).map(String::from).collect()
     }
 
     /// The name of the option, such as `--read`, if the action is to repeat a command with an option.

@@ -7,7 +7,7 @@
 //! - [`typed`] has the type of keys, digests and kinds, and [`kinds`] the kinds that the kernel lacks.
 //! - [`change`] has the bodies that many changes share, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes; [`sentences`] words the kernel's refusals.
-//! - [`action`] has the steps that hints suggest, with one table of their commands and routes.
+//! - [`action`] has the steps that hints suggest, with one table of their commands and operations.
 //! - [`events`] has the data of events.
 //! - [`sorting`] has the orders of sorted lists.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.

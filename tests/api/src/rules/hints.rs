@@ -67,7 +67,7 @@ fn the_route_of_every_action_exists() {
 
     let mut named: Vec<String> = Vec::new();
     for &kind in ActionKind::ALL {
-        let Action { route, .. } = kind.of(kind.placeholders().map(|_| "{}"));
+        let Action { route, .. } = kind.of(kind.placeholders().iter().map(|_| "{}"));
         named.extend(route.iter().flat_map(|routes| routes.split(", ")).map(String::from));
     }
     named.retain(|named| !exists(named));

@@ -117,7 +117,7 @@ fn the_command_of_every_action_parses() {
 
     let mut wrong = Vec::new();
     for &kind in ActionKind::ALL {
-        let Action { command, route, .. } = kind.of(kind.placeholders().map(|name| sample(kind, name)));
+        let Action { command, route, .. } = kind.of(kind.placeholders().iter().map(|name| sample(kind, name)));
         let Some(command) = command else {
             assert!(route.is_some(), "{kind:?} has neither a command nor a route");
             continue;
