@@ -6,6 +6,7 @@
 //! Depending on the region, programs group the digits of numbers with commas, points, spaces or apostrophes. A value is
 //! read if it has only one meaning. Otherwise the error says how to write it.
 
+mod row_lines;
 mod rows;
 mod sheet;
 

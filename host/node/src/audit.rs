@@ -1,5 +1,8 @@
-//! Audits a store: passes its history to [`kernel::replay::audit`], together with the stored rows and states that must
-//! follow from it.
+//! Reads a store's history for an audit.
+//!
+//! The audit begins at the oldest *keyframe*, a stored copy of the state. [`kernel::replay::audit`] applies all later
+//! commands again, and so *derives* a state. It compares the results with the stored rows, with each later keyframe, and
+//! at last with the stored state. The first *difference* ends the audit.
 
 use std::collections::VecDeque;
 
@@ -19,7 +22,7 @@ const READ_BYTES: usize = 1 << 20;
 pub struct AuditResult {
     /// The cluster of the store.
     pub cluster: ClusterId,
-    /// The state after this round was trusted; 0 = the audit began with the creation of the cluster.
+    /// The audit took the state after this round as given; 0 = the audit began with the creation of the cluster.
     pub trusted_until: RoundId,
     /// The last settled round in the store.
     pub last_round: RoundId,
@@ -37,9 +40,9 @@ pub struct AuditResult {
     pub name: Option<String>,
     /// What happened to the points, up to the end or up to the difference.
     pub summary: Summary,
-    /// The cluster's time there, ms since 1970.
+    /// The cluster's time where the audit ended, ms since 1970.
     pub to_ms: u64,
-    /// All payouts up to there, also those from before the start.
+    /// All payouts up to that time, also those from before the first keyframe.
     pub payouts: Vec<Payout>,
     /// The last sealed statement, if history has it.
     pub statement: Option<Statement>,
@@ -138,8 +141,12 @@ impl Replay<'_> {
             for row in &packed.commands {
                 self.apply(row.0, &unpack_command(row)?, None)?;
             }
+
+            // A round with many commands takes several reads.
+            if !packed.is_complete {
+                continue;
+            }
             match settlement {
-                _ if !packed.is_complete => {}
                 Some((index, command)) => self.apply(index, &command, Some(round))?,
                 None => return self.compare_end(stored),
             }
@@ -156,6 +163,7 @@ impl Replay<'_> {
 
     fn apply(&mut self, index: LogIndex, command: &Command, settled: Option<RoundId>) -> Result<(), AuditError> {
         let mut outcome = self.auditor.apply(index, command, &mut self.policies);
+        // If a policy cannot run here, the audit continues with the decisions that history has.
         if let Err(stop @ Stop::PolicyUnavailable { .. }) = &outcome {
             self.first_skipped = Some(stop.to_string());
             self.auditor.skip_policies();

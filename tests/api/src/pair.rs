@@ -39,11 +39,12 @@ impl TestSuper {
         });
         let group = node.await.group;
 
-        let (key, address, name, store) = (setup.key(), setup.address(), format!("super-{n}"), store.unwrap());
+        let key = setup.key();
         let (order, order_receiver) = watch::channel(PingOrder::default());
-        let context = super_context(&name, Arc::new(super_part(key, group.clone(), store, order_receiver)));
+        let part = super_part(key, group.clone(), store.unwrap(), order_receiver);
+        let context = super_context(&format!("super-{n}"), Arc::new(part));
         let router = App::new(Arc::new(context), AdminAuth::with_token(TOKEN)).router();
-        Self { key, address, group, router, _order: order }
+        Self { key, address: setup.address(), group, router, _order: order }
     }
 
     /// Sends a request with the admin token.

@@ -105,7 +105,8 @@ impl SuperProcess {
         sections: &str,
     ) -> Result<Self> {
         let site = Site::in_folder(dir.to_owned(), &format!("super-{number}"));
-        let (grpc, rest) = (site.grpc.parse()?, site.rest_address());
+        let grpc = site.grpc.parse()?;
+        let rest = site.rest_address();
         site.configure("super", &[first.unwrap_or(grpc).to_string()]);
         site.name_cluster(Self::CLUSTER);
         site.add_config(&format!(

@@ -1,12 +1,12 @@
-//! The rows of a table, as a stream.
+//! The rows of a table, as a stream. The crate `csv` splits them into cells, after [`RowLines`] has prepared their lines.
 
-use std::io::{self, BufRead, Cursor, Read};
+use std::io::{self, BufRead};
 
-use config::input::{Limited, read_line};
 use csv::{Reader, ReaderBuilder, StringRecord};
 
+use super::is_comment;
+use super::row_lines::RowLines;
 use super::sheet::{Line, MAX_COLUMNS};
-use super::{is_comment, is_fence};
 use crate::failure::Failure;
 use crate::files::read_failure;
 
@@ -54,8 +54,8 @@ pub struct Row<'a> {
     pub line: usize,
     /// Whether it has values beyond the header's columns. Its cells may then be in the wrong columns.
     pub has_extra_cells: bool,
-    /// Whether it has values beyond the header's last name. These are notes, or else extra cells that a spreadsheet
-    /// program has hidden by filling the header with empty cells.
+    /// Whether it has values in columns without a name. They may be notes. Or the row has too many cells, and a
+    /// spreadsheet program has hidden that by filling the header with empty cells.
     pub has_unnamed_values: bool,
     /// Whether the text ends within this row, as it does if a download breaks off.
     pub lacks_line_end: bool,
@@ -94,15 +94,7 @@ pub struct Rows<R> {
 impl<R: BufRead> Rows<R> {
     /// `source` begins with the line `first`.
     pub(super) fn new(source: R, first: &Line, is_header: bool) -> Self {
-        let lines = RowLines {
-            source: Limited::new(source, "the row", ROW_BYTES),
-            separator: first.separator,
-            columns: first.cells.len(),
-            unread: Cursor::default(),
-            first_line: first.number,
-            next_line: first.number,
-            lacks_line_end: false,
-        };
+        let lines = RowLines::new(source, first);
         let parser =
             ReaderBuilder::new().has_headers(false).flexible(true).delimiter(first.separator as u8).from_reader(lines);
 
@@ -123,8 +115,13 @@ impl<R: BufRead> Rows<R> {
             let lines = self.parser.get_ref();
             let has_unnamed_values = filled > self.named_columns;
             let has_extra_cells = has_unnamed_values && self.record.len() > lines.columns;
-            let (line, lacks_line_end) = (lines.first_line, lines.lacks_line_end);
-            return Ok(Some(Row { line, has_extra_cells, has_unnamed_values, lacks_line_end, record: &self.record }));
+            return Ok(Some(Row {
+                line: lines.first_line,
+                has_extra_cells,
+                has_unnamed_values,
+                lacks_line_end: lines.lacks_line_end,
+                record: &self.record,
+            }));
         }
         Ok(None)
     }
@@ -158,116 +155,4 @@ impl<R: BufRead> Rows<R> {
 
 fn join_lines(cell: &str) -> String {
     cell.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
-}
-
-/// Gives the parser one line at a time. The parser asks for a further line of a row only while a quote is open.
-///
-/// By itself, the parser accepts every text: a quote that is not closed would swallow the following rows.
-struct RowLines<R> {
-    source: Limited<R>,
-    separator: char,
-    /// Number of cells in the header; 0 while the header is not known.
-    columns: usize,
-    unread: Cursor<String>,
-    /// The line in which the current row begins.
-    first_line: usize,
-    next_line: usize,
-    lacks_line_end: bool,
-}
-
-impl<R: BufRead> RowLines<R> {
-    /// `false` at the end of the text.
-    fn begin_row(&mut self) -> io::Result<bool> {
-        loop {
-            self.source.restart();
-            self.first_line = self.next_line;
-            let Some(mut line) = self.take_line()? else { return Ok(false) };
-            if is_blank(&line) {
-                continue;
-            }
-
-            if let Some(comment) = line.trim_start_matches(' ').strip_prefix('#') {
-                line = as_comment(comment);
-            }
-            self.pass_on(line, false);
-            return Ok(true);
-        }
-    }
-
-    fn continue_row(&mut self) -> io::Result<()> {
-        let line = self.take_line()?.filter(|line| !self.is_another_row(line));
-        let line = line.ok_or_else(|| io::Error::other(Mistake::UnclosedQuote))?;
-        self.pass_on(line, true);
-        Ok(())
-    }
-
-    /// The next line without its end.
-    fn take_line(&mut self) -> io::Result<Option<String>> {
-        let mut line = read_line(&mut self.source, u64::MAX)?;
-        // Each part of a joined file may begin with a byte-order mark.
-        if line.starts_with('\u{feff}') {
-            line.remove(0);
-        }
-        if line.is_empty() {
-            return Ok(None);
-        }
-
-        self.next_line += 1;
-        self.lacks_line_end = !line.ends_with('\n');
-        line.truncate(line.trim_end_matches('\n').len());
-        Ok(Some(line))
-    }
-
-    /// Whether a line that begins within quotes is a row of its own. Such a line has a quote that opens a cell, or all
-    /// columns, and a number or a URL among them.
-    fn is_another_row(&self, line: &str) -> bool {
-        let line = line.replace("\"\"", "");
-        let (quoted, rest) = line.split_once('"').unwrap_or((line.as_str(), ""));
-        let opens_cell = rest.split(self.separator).next().is_some_and(|text| !text.trim().is_empty());
-
-        let is_value = |cell: &str| cell.parse::<u64>().is_ok() || cell.contains("://") && !cell.contains(' ');
-        let has_all_columns = self.columns > 1 && quoted.split(self.separator).count() >= self.columns;
-        opens_cell || has_all_columns && quoted.split(self.separator).any(is_value)
-    }
-
-    /// Removes the spaces before a quote that opens a cell. People write such spaces, but CSV does not allow them.
-    fn pass_on(&mut self, mut line: String, begins_in_quotes: bool) {
-        let separator = self.separator;
-        let is_padding = |c: char| c.is_whitespace() && c != separator;
-        if line.contains('"') && line.split('"').any(|part| part.ends_with(is_padding)) {
-            let parts = line.split('"').enumerate().map(|(at, part)| {
-                let trimmed = part.trim_end_matches(is_padding);
-                let is_outside = at % 2 == usize::from(begins_in_quotes);
-                if is_outside && (trimmed.is_empty() || trimmed.ends_with(separator)) { trimmed } else { part }
-            });
-            line = parts.collect::<Vec<_>>().join("\"");
-        }
-
-        line.push('\n');
-        self.unread = Cursor::new(line);
-    }
-}
-
-impl<R: BufRead> Read for RowLines<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.unread.position() >= self.unread.get_ref().len() as u64 {
-            self.continue_row()?;
-        }
-        self.unread.read(buffer)
-    }
-}
-
-/// The text after a `#` as a row whose first cell begins with `#`. It ends with its line, whichever quotes it has.
-fn as_comment(text: &str) -> String {
-    if !text.matches('"').count().is_multiple_of(2) {
-        return format!("#{}", text.replace('"', ""));
-    }
-    match text.trim_start_matches(' ').strip_prefix('"') {
-        Some(quoted) => format!("\"# {quoted}"),
-        None => format!("#{text}"),
-    }
-}
-
-pub(super) fn is_blank(line: &str) -> bool {
-    line.trim().is_empty() || is_fence(line)
 }

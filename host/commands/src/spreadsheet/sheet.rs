@@ -5,7 +5,8 @@ use std::io::{self, BufRead, Chain, Cursor, Read as _};
 
 use config::input::read_line;
 
-use super::rows::{Mistake, ROW_BYTES, Rows, TableError, is_blank};
+use super::row_lines::is_blank;
+use super::rows::{Mistake, ROW_BYTES, Rows, TableError};
 use super::{is_comment, is_number};
 
 /// The separators of columns. The most usual one is first.

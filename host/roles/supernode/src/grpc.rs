@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use kernel::NodeId;
 use net::grpc::{Connection, NodeServices, Peer, accept_nodes};
 use net::listen::Gate;
-use net::listen::http::http2_bounded;
+use net::listen::http2_limits::http2_bounded;
 use net::tls;
 use raft::{Caller, RaftServer};
 use rustls::ServerConfig;

@@ -7,17 +7,19 @@
 //! Every super computes the same results, so each one can serve them, and a change of leader loses nothing. If the
 //! history of a super does not reach back to the shadow's start, its shadow starts later, and the API shows that.
 //!
-//! A dry run is a shadow of past rounds, for a component that is not staged.
+//! [`dry_run()`] does the same for past rounds.
+
+mod dry_run;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::policies::ShadowStatus;
-use kernel::model::policies::{Policy, PolicyRow, ShadowRun, Slot};
-use kernel::replay::shadow::{RoundDifference, Shadow, StopReason};
+use kernel::model::policies::{Policy, ShadowRun, Slot};
+use kernel::replay::shadow::{RoundDifference, Shadow};
 use kernel::rules::rounds::calls::DecisionInputs;
-use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};
+use kernel::{Command, Digest, Settle, State};
 use parking_lot::Mutex;
 use policy::{PreparedPolicy, Purpose};
 use rest::bus::Events;
@@ -28,12 +30,10 @@ use crate::group::{Applied, Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 
+pub use dry_run::{dry_run, unstaged_row};
+
 /// Number of rounds whose differences are stored individually.
 pub const RECENT: usize = 100;
-/// Most rounds in a dry run on a super. The command line replays longer periods in its own process.
-pub const DRY_ROUNDS: u64 = 100;
-/// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run stops early.
-const DRY_TIME: Duration = Duration::from_secs(15);
 /// Time limit of one step, so that a stopping node does not wait for a shadow that is far behind.
 const STEP_TIMEOUT: Duration = Duration::from_millis(200);
 /// A shadow publishes a round as an event only if the round is at most this many rounds old.
@@ -74,9 +74,12 @@ pub struct ShadowRunner {
 }
 
 struct RunningShadow {
+    /// The policy and the start that the state asks for.
     target: ShadowRun,
     shadow: Box<Shadow>,
+    /// Whether it started later than that, for lack of history.
     is_partial: bool,
+    /// Whether it waits for a policy to be compiled.
     is_waiting: bool,
     recent: VecDeque<RoundDifference>,
 }
@@ -107,19 +110,7 @@ pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Resu
 
             let shadow_runner = runner.clone();
             let current = running.remove(&slot);
-            let step = move || {
-                let shadow = match current {
-                    Some(shadow) => Some(shadow),
-                    None => shadow_runner.start(slot, target)?,
-                };
-                // The state no longer contains the policy. The next check finds that the slot has no shadow.
-                let Some(mut shadow) = shadow else { return Ok(None) };
-                let is_behind = shadow_runner.process_log(&mut shadow, now)?;
-                shadow_runner.update_status(slot, &shadow);
-                Ok::<_, StoreError>(Some((shadow, is_behind)))
-            };
-
-            match tokio::task::spawn_blocking(step).await {
+            match tokio::task::spawn_blocking(move || shadow_runner.step(slot, target, current, now)).await {
                 Ok(Ok(Some((shadow, is_behind)))) => {
                     running.insert(slot, shadow);
                     behind |= is_behind;
@@ -146,6 +137,26 @@ pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Resu
 }
 
 impl ShadowRunner {
+    /// Continues or starts a slot's shadow, and returns it with whether it is still behind the log. `None` if the state no
+    /// longer contains the policy.
+    fn step(
+        &self,
+        slot: Slot,
+        target: ShadowRun,
+        current: Option<RunningShadow>,
+        last: Applied,
+    ) -> Result<Option<(RunningShadow, bool)>, StoreError> {
+        let shadow = match current {
+            Some(shadow) => Some(shadow),
+            None => self.start(slot, target)?,
+        };
+        let Some(mut shadow) = shadow else { return Ok(None) };
+
+        let is_behind = self.process_log(&mut shadow, last)?;
+        self.update_status(slot, &shadow);
+        Ok(Some((shadow, is_behind)))
+    }
+
     /// Starts a shadow from the state at the requested time, or from the present state if the history does not reach
     /// back that far. `None` if the state no longer contains the policy.
     fn start(&self, slot: Slot, target: ShadowRun) -> Result<Option<RunningShadow>, StoreError> {
@@ -248,96 +259,4 @@ fn decide(inputs: DecisionInputs, find: &dyn Fn(Digest) -> Option<PreparedPolicy
 
     // Ignore the policies' log lines. Those of active policies were already logged in the real round.
     inputs.run(ban, reward, policy::engine_name()).0
-}
-
-/// The row that the state would contain if the policy were staged after the round `settled`.
-pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settled: RoundId) -> PolicyRow {
-    PolicyRow {
-        slot,
-        component: admitted.component,
-        config: config.to_string(),
-        config_digest: admitted.config_digest,
-        description: admitted.description.clone(),
-        ready_seats: Vec::new(),
-        staged: settled,
-        unused_since: settled,
-        unready_seats: Vec::new(),
-        ready_validators: Vec::new(),
-        unready_validators: Vec::new(),
-        approvals: None,
-    }
-}
-
-/// Repeats the last rounds of the active policy with an admitted component. `settled` is the last settled round, and `last` the last log
-/// index to apply. `None` if the history contains no round that can be repeated.
-///
-/// # Errors
-/// [`StoreError`] when the history cannot be read.
-pub fn dry_run(
-    group: &Group,
-    store: &Store,
-    policies: &PolicyManager,
-    slot: Slot,
-    admitted: &policy::Admitted,
-    config: &str,
-    (settled, last): (RoundId, LogIndex),
-) -> Result<Option<Shadow>, StoreError> {
-    let Some(first) = first_dry_round(group, store, slot, settled)? else { return Ok(None) };
-    let oldest = store.oldest_round()?.unwrap_or(settled);
-    let mut from = RoundId(first.0.saturating_sub(1)).max(oldest);
-    let state = loop {
-        if from >= settled {
-            return Ok(None);
-        }
-        let index = store.round(from)?.map(|record| record.index);
-        match index.map(|index| store.state_at(index)).transpose()?.flatten() {
-            Some(state) => break state,
-            // The history cannot restore the state of this round, so try a later one.
-            None => from = RoundId(from.0 + DRY_ROUNDS / 10),
-        }
-    };
-
-    let row = unstaged_row(slot, admitted, config, settled);
-    let mut shadow = Shadow::begin(state, slot, admitted.digest, &row).with_limits(&group.read(State::latest_settings));
-    let find = |policy: Digest| {
-        if policy == admitted.digest {
-            return Some(admitted.policy.clone());
-        }
-        group.read(|state| policies.prepared_for_trial(state, &policy))
-    };
-
-    let until = Instant::now() + DRY_TIME;
-    let has_history = store.for_each_command(shadow.applied(), last, |index, command| {
-        if matches!(command, Command::Settle(_)) && shadow.settled() < settled {
-            if Instant::now() >= until {
-                shadow.stop(StopReason::TimeLimit);
-            } else if shadow.policies().any(|policy| policy != admitted.digest && !policies.is_prepared(&policy)) {
-                shadow.stop(StopReason::NotCompiled);
-            }
-        }
-
-        shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find));
-        shadow.tally().stop.is_none()
-    })?;
-    shadow.require_round(settled);
-    Ok(has_history.then_some(shadow))
-}
-
-/// `None` if the active policy has decided no round yet.
-fn first_dry_round(group: &Group, store: &Store, slot: Slot, last: RoundId) -> Result<Option<RoundId>, StoreError> {
-    let active = group.read(|state| state.active(slot).map(|(digest, row)| (digest, row.description.memory_bytes)));
-    let (policy, memory_bytes) = active.unzip();
-    let has_memory = memory_bytes.is_some_and(|bytes| bytes > 0);
-
-    // With memory, only the later half of the rounds is repeated.
-    let most_rounds = if has_memory { 2 * DRY_ROUNDS } else { DRY_ROUNDS };
-    let mut since = last.next();
-    for round in (1..=last.0).rev().take(most_rounds as usize).map(RoundId) {
-        let Some(record) = store.round(round)? else { break };
-        if !record.slots.iter().any(|part| part.slot == slot && part.policy == policy) {
-            break;
-        }
-        since = round;
-    }
-    Ok(kernel::replay::dry_run::first_round(since, last, has_memory))
 }

@@ -1,4 +1,7 @@
-//! Finds what a start would refuse in a valid config, because it does not fit the node's files or its machine.
+//! The part of `pingward config check` that compares a valid config with the node's files and its machine.
+//!
+//! It finds what would make the next start fail: the data of another role, key or cluster, a folder that the node cannot
+//! use, or an address that the machine lacks.
 
 use std::io::ErrorKind;
 use std::net::UdpSocket;
@@ -68,6 +71,7 @@ fn check_listen_addresses(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks the admin token's file, and that the stored state belongs to this key and to the config's cluster.
 async fn check_super(config: &Config, node: NodeId) -> anyhow::Result<()> {
     if config.admin_token
         && config.data_dir.join(TOKEN_FILE).exists()
@@ -81,12 +85,13 @@ async fn check_super(config: &Config, node: NodeId) -> anyhow::Result<()> {
 
     let marker = ClusterMarker::beside(&config.key_file);
     if config.data_dir.join(STATE_FILE).exists() {
-        // Data of an earlier release has only the marker.
+        // An earlier release wrote no identity file. The marker beside the key also names the cluster.
         let stored = read_identity(&config.data_dir).or_else(|| Some((marker.cluster()?, node)));
         let Some((cluster, key)) = stored else { return Ok(()) };
         return Ok(store::check_identity([&cluster], Some(key), &config.cluster_id, node)?);
     }
 
+    // The state is missing. If the key has belonged to a cluster, this super must not create another one.
     let Err(refusal) = marker.check_unused(&config.data_dir) else { return Ok(()) };
     for address in &config.supers {
         // A super that knows others waits for them, instead of creating a cluster.

@@ -26,7 +26,7 @@ use tonic::server::NamedService;
 use tower::Service;
 use tower::util::BoxCloneSyncService;
 
-use crate::listen::http::http2_bounded;
+use crate::listen::http2_limits::http2_bounded;
 use crate::listen::{CLOSE_WITHIN, Gate, accept, first_byte};
 use crate::{cluster_time, tls};
 use buffers::ReceiveBuffers;

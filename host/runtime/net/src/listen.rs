@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod certificate;
 pub mod hosts;
 pub mod http;
+pub mod http2_limits;
 pub mod http_gate;
 pub mod proxy;
 

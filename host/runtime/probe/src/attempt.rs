@@ -15,8 +15,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wire::stagger;
 
+use crate::stopwatch::micros;
 use crate::tls::{self, TlsConfig};
-use crate::{Prober, Timing, http1, micros, stream, udp};
+use crate::{Prober, Timing, http1, stream, udp};
 
 /// How long a silent address is awaited if another one has answered. TCP repeats a lost first packet after a second.
 const SKIP_AFTER: Duration = Duration::from_millis(1_500);

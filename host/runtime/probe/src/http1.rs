@@ -15,8 +15,8 @@ use hyper_util::rt::TokioIo;
 use kernel::model::checks::{Endpoint, HostReason, Reply, Request, Transport};
 use kernel::observe::checks::hop::Hop;
 
-use crate::Stopwatch;
 use crate::errors::stream_reason;
+use crate::stopwatch::Stopwatch;
 use crate::stream::Connection;
 
 /// Most bytes of a response's status line and headers, and of its trailers.

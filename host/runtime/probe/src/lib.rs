@@ -1,9 +1,12 @@
-//! Carries one check over HTTP/1.1, HTTPS, TCP, TLS or UDP. Start at [`Prober::visit`].
+//! Sends the request of a check over HTTP/1.1, HTTPS, TCP, TLS or UDP, and reads the reply. Start at [`Prober::visit`].
+//!
+//! A *visit* is one check of one service. It looks up the service's name, and makes an *attempt* at each selected address.
+//! A [`Filter`] says which addresses may be dialled.
 //!
 //! Invariants: the filter tests the very address that is dialled, also after a redirect. A service cannot make a check
 //! exceed its time limit, or read without end. Lookups do not count against that limit.
 //!
-//! Not here: which endpoint is checked and when, and the judgement of a reply. `kernel::observe::checks` has those rules.
+//! `kernel::observe::checks` decides which service is checked and when, and what a reply counts for.
 #![forbid(unsafe_code)]
 
 mod attempt;
@@ -12,6 +15,7 @@ mod expiry;
 mod http1;
 mod names;
 mod resolver;
+mod stopwatch;
 mod stream;
 mod tls;
 mod udp;
@@ -21,7 +25,7 @@ mod tests;
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use kernel::model::checks::{
@@ -39,11 +43,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::attempt::Plan;
 use crate::names::{LOOKUP_TIMEOUT, Names, Resolved};
+use crate::stopwatch::micros;
 use crate::tls::Authorities;
 
 pub use crate::resolver::{Found, Resolver};
 
-/// Fewest and most sockets for the further addresses of all names. Between these, they get a quarter of the descriptors.
+/// A name with several addresses needs more than one socket. These further sockets of all checks may take a quarter of the
+/// file descriptors, within this minimum and maximum.
 const FURTHER_SOCKETS: (u64, u64) = (8, 4_096);
 
 /// The time limits of a check.
@@ -51,9 +57,9 @@ const FURTHER_SOCKETS: (u64, u64) = (8, 4_096);
 pub struct Timing {
     /// The service's time for all requests and redirects.
     pub timeout: Duration,
-    /// The further time for all lookups.
+    /// The time for all lookups of names, in addition to `timeout`.
     pub lookup_wait: Duration,
-    /// After this part of it, the check goes on with the name's last addresses, if there are any.
+    /// When a lookup has taken this long, the check uses the addresses of the previous lookup, if there are any.
     pub fall_back_after: Duration,
 }
 
@@ -99,7 +105,7 @@ impl Exchange {
     }
 }
 
-/// Carries checks. Clones share the certificate authorities, the secret, and the lookups of names.
+/// Sends the requests of checks. Clones share the certificate authorities, the secret, and the lookups of names.
 #[derive(Clone, Debug, Default)]
 pub struct Prober {
     authorities: Authorities,
@@ -113,7 +119,7 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// A prober without certificate authorities, whose exchanges over TLS are void.
+    /// A prober without certificate authorities. Its checks over TLS are *void*: they count neither for nor against a node.
     pub fn new() -> Self {
         Self::default()
     }
@@ -235,30 +241,5 @@ impl Prober {
             return Resolved { found: Ok(vec![ip.into()]), is_new: false };
         }
         self.names.resolve(&self.resolver, &endpoint.lookup_name().unwrap_or_default(), timing).await
-    }
-}
-
-fn micros(time: Duration) -> u32 {
-    u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
-}
-
-/// Measures the times in a reply. Their difference is from the monotonic clock, so a step of the system's clock cannot
-/// change it.
-struct Stopwatch {
-    sent: SystemTime,
-    began: Instant,
-}
-
-impl Stopwatch {
-    fn start() -> Self {
-        Self { sent: SystemTime::now(), began: Instant::now() }
-    }
-
-    /// An empty reply that was received at this moment.
-    fn stop(self) -> Reply {
-        let elapsed = self.began.elapsed();
-        let sent = self.sent.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        Reply { sent_us: micros(sent), received_us: micros(sent.saturating_add(elapsed)), ..Reply::default() }
     }
 }

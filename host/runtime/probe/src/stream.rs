@@ -11,7 +11,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Re
 use tokio::net::{TcpSocket, TcpStream};
 
 use crate::errors::{dial_verdict, local_reason, stream_reason};
-use crate::{Stopwatch, http1};
+use crate::http1;
+use crate::stopwatch::Stopwatch;
 
 /// A connection with or without TLS.
 pub(crate) trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use kernel::model::checks::{HostReason, Reply, Request, Verdict};
 use tokio::time::{Instant, sleep};
 
-use crate::Stopwatch;
 use crate::errors::{dial_verdict, local_reason};
+use crate::stopwatch::Stopwatch;
 
 /// A socket on a random port that receives only from `address`. It has sent nothing yet.
 pub(crate) fn connect(address: SocketAddr) -> io::Result<UdpSocket> {

@@ -1,8 +1,10 @@
-//! The rule for which sealed records a node keeps: the newest ones that fit its present limits.
+//! Decides which sealed records a node keeps: the newest ones that fit its limits on age and bytes.
 //!
 //! A batch stays if it is young enough, and if it fits the byte limit together with all newer batches. A node remembers
-//! the newest batch that it has deleted, its [`Edge`]. While the same rule rejects that batch, the node wants no older
-//! one. So it never downloads and deletes in a loop, and a raised limit lets records return.
+//! the size and the time of the newest batch that it has deleted, its [`Edge`]. It downloads deleted batches again only
+//! when its limits would keep that batch. So it never downloads and deletes in a loop, and a raised limit takes effect.
+//!
+//! Each restore of a backup begins a new *incarnation* of the cluster. Their records share the limits, the newest first.
 
 use minicbor::{Decode, Encode};
 
@@ -20,7 +22,7 @@ pub struct Limits {
     pub bytes: Option<u64>,
     /// Batches that were ordered before this time are too old, ms since 1970.
     pub older_than_ms: Option<u64>,
-    /// Whether the node has an age limit, but does not know the time. Then no batch expires, and none returns.
+    /// Whether the node has an age limit, but does not know the time. Then no batch expires, and none is downloaded again.
     pub awaits_time: bool,
 }
 
@@ -53,7 +55,7 @@ impl Limits {
         records == 0 || self.keeps(records.saturating_mul(LARGEST_RECORD_BYTES), since_ms.unwrap_or(0))
     }
 
-    /// Whether the deleted batches may return. Releases before 0.11.0 have stored no edge.
+    /// Whether the node should download its deleted batches again. Releases before 0.11.0 have stored no edge.
     pub fn wants_back(self, edge: Option<Edge>) -> bool {
         match edge {
             Some(edge) => !self.awaits_time && self.keeps(edge.total_bytes, edge.ordered_ms),
@@ -61,7 +63,8 @@ impl Limits {
         }
     }
 
-    /// The limits that an incarnation leaves to the older ones. They do not get the space that is too small for its edge.
+    /// The limits for the older incarnations, after a newer one has taken `stored_bytes`. If the newer one has deleted a
+    /// batch, that batch's space counts as taken too: older records must not stay in place of newer ones.
     #[must_use]
     pub fn left_by(self, stored_bytes: u64, edge: Option<Edge>) -> Self {
         let taken = edge.map_or(stored_bytes, |edge| edge.total_bytes);
@@ -76,7 +79,7 @@ pub fn deleted_by_all(validators: impl IntoIterator<Item = RecordSet>) -> Record
 }
 
 impl State {
-    /// See [`Command::RecordsReturned`](crate::Command::RecordsReturned).
+    /// Removes records from those that are *given up* as lost, because a validator stores them again.
     pub(crate) fn note_returned_records(
         &mut self,
         returned: &RecordSet,

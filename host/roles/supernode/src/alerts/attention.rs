@@ -1,6 +1,8 @@
 //! For how long a super has watched its cluster without a gap, and under which leader.
 //!
-//! A source that sees only events compares this with its own period, because it has missed the events before.
+//! A super that has just started, or was paused, has missed events. So it cannot yet say that a problem is absent. For
+//! example, it knows that no member is refused only after each member has had time to try again. The checks of alerts
+//! ask [`Attention`] before they draw such a conclusion.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +25,7 @@ pub(crate) enum Leader {
     Unknown,
 }
 
-/// The default is that of a super before its first check.
+/// Each check of the alerts updates it, and a pause resets it to the default.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Attention {
     pub leader: Leader,
@@ -37,9 +39,9 @@ pub(crate) struct Attention {
     time_before_leader: Duration,
     rounds_before_leader: u64,
     batch_before_leader: Option<u64>,
-    /// `time` when this super got its quorum of validators.
+    /// `time` since when a quorum of validators is connected to this super.
     quorum_since: Option<Duration>,
-    /// `time` since when it has no validator, although another super has a quorum.
+    /// `time` since when validators *avoid* this super: none is connected, although another super has a quorum.
     avoided_since: Option<Duration>,
 }
 
@@ -74,18 +76,22 @@ impl Attention {
         self.leader != Leader::Unknown && self.time >= self.time_before_leader + STEADY_AFTER
     }
 
+    /// For how long a quorum of validators has been connected; `None` if it is not.
     pub fn quorum_for(&self) -> Option<Duration> {
         self.quorum_since.map(|since| self.time.saturating_sub(since))
     }
 
+    /// For how long validators have avoided this super; `None` if they do not.
     pub fn avoided_for(&self) -> Option<Duration> {
         self.avoided_since.map(|since| self.time.saturating_sub(since))
     }
 
+    /// Whether a round was settled since the last change of leader.
     pub const fn has_leader_settled_round(&self) -> bool {
         self.rounds > self.rounds_before_leader
     }
 
+    /// Whether a batch is newer than all that were unsealed at the last change of leader.
     pub fn is_batch_of_this_leader(&self, batch: u64) -> bool {
         Some(batch) > self.batch_before_leader
     }

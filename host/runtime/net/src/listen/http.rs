@@ -1,9 +1,10 @@
-//! Serves HTTP/1 and HTTP/2, with or without TLS, on connections that passed the gate.
+//! Serves HTTP/1 and HTTP/2, with or without TLS. Start at [`serve_https`].
 //!
-//! The REST routes are the same for both. gRPC needs HTTP/2, and its content type tells it apart.
+//! [`HttpGate`] admits a connection, `serve_socket` does the TLS handshake, and `serve_stream` detects the version of HTTP.
+//! The REST routes are the same for both versions. gRPC needs HTTP/2, and its content type tells it apart.
 //!
 //! The number of connections is limited. So a client that does not read its answers, or keeps a connection without
-//! requests, is disconnected. The module `activity` decides when.
+//! requests, is disconnected. An `Activity` watches each connection, and *expires* when that is due.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -11,7 +12,6 @@ use std::io::Cursor;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use axum::Router;
@@ -23,9 +23,9 @@ use futures_util::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Request, Version};
 use hyper::body::Incoming;
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
@@ -40,9 +40,10 @@ use super::certificate::ServedCertificate;
 use super::half_close::{CurrentRequest, HalfClosable};
 use super::hosts::ServedHosts;
 use super::http_gate::{HttpGate, HttpLimits};
+use super::http2_limits::http2_for_api;
 use super::proxy::ForwardedRequest;
 use super::{CLOSE_WITHIN, accept_all, https};
-use crate::progress::{LONGEST_STALL, UNREAD_TIMEOUT, limit_unsent};
+use crate::progress::limit_unsent;
 
 /// Maximum number of headers in an HTTP request.
 const HEADERS: usize = 64;
@@ -50,66 +51,8 @@ const HEADERS: usize = 64;
 const HEAD_BYTES: usize = 16 << 10;
 /// The first bytes of an HTTP/2 connection. No HTTP/1 request starts with them.
 const HTTP2_PREFACE: &[u8; 3] = b"PRI";
-/// Maximum number of concurrent calls on an API client's HTTP/2 connection. Clients send this many before they learn
-/// the limit, as RFC 9113 allows.
-const CALLS: u32 = 100;
-/// After this time without a byte, an HTTP/2 peer is pinged.
-const KEEP_ALIVE: Duration = Duration::from_secs(20);
-/// Timeout for the peer's answer to that ping.
-const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
-/// Flow-control window, bytes: how much the peer may send before this node has read it.
-const WINDOW_BYTES: u32 = 64 << 10;
-/// Window of an API client's whole connection, bytes. h2 charges each unread frame as at least 256 bytes, and closes the
-/// connection when that surcharge exceeds half of this window. It allows a call's window in frames of 52 bytes.
-const CLIENT_WINDOW_BYTES: u32 = 512 << 10;
-/// The same for a trusted proxy. It allows a call's window in frames of one byte, or those of all calls in frames of 72
-/// bytes. The windows of the calls still limit the unread data.
-const PROXY_WINDOW_BYTES: u32 = 512 * WINDOW_BYTES;
-/// h2 closes a connection on which too many calls were cancelled before this node has seen them, as happens while it
-/// pauses. Each connection may cancel all its calls, and at least this many.
-const MIN_CANCELLED_CALLS: u32 = 20;
-/// The same limit for a trusted proxy, which starts the calls of further clients in place of the cancelled ones.
-const PROXY_CANCELLED_CALLS: usize = 1_000;
-/// Size of the send buffer for each call, bytes.
-const SEND_BYTES: usize = 16 << 10;
-/// Maximum size of a call's headers, bytes. gRPC clients may send 8 KiB of metadata, to which HTTP/2 adds 32 bytes for
-/// each header.
-const HEADER_BYTES: u32 = 16 << 10;
 /// Tells clients when the node closes an idle connection, so that they do not send their next request at that moment.
 const KEEP_ALIVE_HEADER: HeaderName = HeaderName::from_static("keep-alive");
-
-/// An HTTP/2 server with `calls` concurrent calls per connection, and limited memory.
-pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    builder
-        .timer(TokioTimer::new())
-        .keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE_ANSWER)
-        .max_concurrent_streams(calls)
-        .max_pending_accept_reset_streams(calls.max(MIN_CANCELLED_CALLS) as usize)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .max_send_buf_size(SEND_BYTES)
-        .max_header_list_size(HEADER_BYTES);
-    builder
-}
-
-/// An HTTP/2 server for the API.
-fn http2_for_api(is_proxy: bool) -> http2::Builder<TokioExecutor> {
-    let mut builder = http2_bounded(CALLS);
-    if is_proxy {
-        // h2 counts invalid calls over the whole life of a connection, so one client could use up any limit.
-        builder.max_local_error_reset_streams(None::<usize>);
-        // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
-        builder
-            .keep_alive_timeout(UNREAD_TIMEOUT)
-            .initial_connection_window_size(PROXY_WINDOW_BYTES)
-            .max_pending_accept_reset_streams(PROXY_CANCELLED_CALLS);
-    } else {
-        builder.keep_alive_timeout(LONGEST_STALL).initial_connection_window_size(CLIENT_WINDOW_BYTES);
-    }
-    builder
-}
 
 /// The peer of a TCP connection: a client, or a proxy that forwards the requests of its clients.
 #[derive(Clone, Debug)]
@@ -259,7 +202,7 @@ async fn serve_socket(
     serve_stream(socket, peer, routes, activity, stop).await;
 }
 
-/// Serves a metered connection. Its first bytes tell the version of HTTP.
+/// Serves a connection whose bytes `activity` counts. Its first bytes tell the version of HTTP.
 async fn serve_stream<I>(mut io: I, peer: Peer, routes: ConnectionRoutes, activity: Activity, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,

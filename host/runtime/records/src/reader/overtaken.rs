@@ -1,8 +1,8 @@
-//! Keeps holes out of the list of records.
+//! Makes a request for a list of records wait for those that are *overtaken*: a later record was sealed before them.
 //!
-//! Under load, a batch is often sealed a moment before an earlier one. A client that continued after such a batch would
-//! never see the earlier one. So a list ends with the newest record that was sealed when its request arrived, and first
-//! waits for the records before that one.
+//! Under load, records 11 to 20 are often sealed a moment before records 1 to 10. A client that got 11 to 20, and then
+//! asked for the records after 20, would never see the first ten. So a list ends with the newest record that was sealed
+//! when its request arrived, and first waits for the *holes* before that record to fill.
 
 use std::time::Duration;
 
@@ -22,16 +22,17 @@ const MAX_WAIT: Duration = Duration::from_secs(2);
 /// No list waits for a record that was overtaken longer ago, ms. Its validators have a problem.
 const STUCK_MS: u64 = 10_000;
 
-/// How far a list of the current incarnation reaches.
+/// Where a list ends. It applies only to records since the last restore, because no older ones are still being sealed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reach {
-    /// The highest sequence number that it may have.
+    /// The highest sequence number that the list may have.
     pub last: u64,
     /// The first record before that one that is still not sealed, or not fetched.
     pub waiting: Option<u64>,
 }
 
-/// `stored` changes with each stored batch. `now_ms` is the cluster's time.
+/// Waits until no recent hole is left, at most [`MAX_WAIT`]. `stored` changes with each stored batch.
+/// `now_ms` is the cluster's time.
 pub(super) async fn wait_for_overtaken(
     sync: &RecordSync,
     mut stored: watch::Receiver<LogIndex>,
@@ -53,7 +54,8 @@ pub(super) async fn wait_for_overtaken(
     }
 }
 
-/// Also returns when the batch after the last hole was ordered.
+/// Finds the holes up to `last`, or up to the newest record. The second result is the time of the batch that follows the
+/// last hole, ms since 1970; `None` if there is no hole, or that batch is not stored.
 fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64>), StoreError> {
     let store = sync.stores().current();
     let genesis = store.genesis();

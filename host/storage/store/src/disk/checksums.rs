@@ -1,9 +1,11 @@
-//! The checksums of all pages of an open file, and their copy beside it, which spares a start from reading the file.
+//! Keeps a checksum of each page of an open database file, and a *copy* of these checksums in a second file.
 //!
-//! The copy is written after each flush of the file, and is not flushed itself. It begins with a checksum over the
-//! file's header and all its own entries, so it is ignored if it is torn or damaged, or if another release has changed
-//! the file. The engine never overwrites a page that the commit in the header uses. The entries of those pages are
-//! therefore right after any crash, and the engine reads no others.
+//! With a valid copy, a start need not read the whole database. The copy is written after each flush of the database,
+//! and is not flushed itself. It begins with a checksum over the database's header and all its own entries. So a start
+//! ignores a copy that is torn or damaged, or whose database another release has changed.
+//!
+//! redb never overwrites a page that the commit in the header uses. The checksums of those pages are therefore right
+//! after any crash, and redb reads no other pages.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -15,10 +17,10 @@ use redb::StorageBackend;
 
 use super::HEADER_BYTES;
 
-/// The engine reads and writes whole pages, except for the header in the first one.
+/// redb reads and writes whole pages, except for the header in the first one.
 pub(super) const PAGE_BYTES: usize = 4_096;
-/// Bytes per read while the checksums are computed. Reading in order also fills the system's cache, so that the
-/// engine's check does not wait for the disk at every page.
+/// Bytes per read while the checksums are computed. Reading in order also fills the system's cache, so that
+/// redb's check does not wait for the disk at every page.
 const SCAN_BYTES: usize = 256 * PAGE_BYTES;
 /// The copy is written in blocks of this many checksums.
 const BLOCK: usize = 1_024;
@@ -30,7 +32,7 @@ type Checksum = [u8; 4];
 pub(super) struct Checksums {
     pages: Vec<Checksum>,
     copy: Option<File>,
-    /// The blocks in which the copy differs.
+    /// The blocks that the copy still lacks in their present form.
     changed: BTreeSet<usize>,
 }
 
@@ -50,25 +52,25 @@ impl Checksums {
         Self { copy: copy.and_then(|path| options.open(path).ok()), ..Self::default() }
     }
 
-    /// Reads the copy. Returns whether it belongs to the disk as it is now.
+    /// Reads the copy. Returns whether it belongs to the database as it is now.
     pub(super) fn load(&mut self, disk: &dyn StorageBackend) -> io::Result<bool> {
         let Some(copy) = &self.copy else { return Ok(false) };
         let len = disk.len()?;
-        let mut seal = Checksum::default();
-        let count = (copy.metadata()?.len() as usize / seal.len()).saturating_sub(1);
+        let mut stored = Checksum::default();
+        let count = (copy.metadata()?.len() as usize / stored.len()).saturating_sub(1);
         if count == 0 || count > page_at(len) {
             return Ok(false);
         }
 
         self.pages = vec![Checksum::default(); count];
-        copy.read_exact_at(&mut seal, 0)?;
-        copy.read_exact_at(self.pages.as_flattened_mut(), seal.len() as u64)?;
-        let belongs = seal == self.seal(disk)?;
+        copy.read_exact_at(&mut stored, 0)?;
+        copy.read_exact_at(self.pages.as_flattened_mut(), stored.len() as u64)?;
+        let belongs = stored == self.checksum_of_copy(disk)?;
         self.resize(len);
         Ok(belongs)
     }
 
-    /// Reads the whole disk.
+    /// Computes all checksums, which reads the whole database.
     pub(super) fn compute(&mut self, disk: &dyn StorageBackend) -> io::Result<()> {
         let len = disk.len()?;
         let mut piece = vec![0; SCAN_BYTES];
@@ -83,7 +85,7 @@ impl Checksums {
         Ok(())
     }
 
-    /// Updates the copy. Call this after a flush, and only if the disk's pages are verified.
+    /// Updates the copy. Call this after a flush, and only if the database's pages are verified.
     pub(super) fn save(&mut self, disk: &dyn StorageBackend) -> io::Result<()> {
         let Some(copy) = &self.copy else { return Ok(()) };
         let offset = |page: usize| ((page + 1) * size_of::<Checksum>()) as u64;
@@ -94,10 +96,11 @@ impl Checksums {
 
         self.changed.clear();
         copy.set_len(offset(self.pages.len()))?;
-        copy.write_all_at(&self.seal(disk)?, 0)
+        copy.write_all_at(&self.checksum_of_copy(disk)?, 0)
     }
 
-    fn seal(&self, disk: &dyn StorageBackend) -> io::Result<Checksum> {
+    /// The checksum that begins the copy, and ties it to the database's header.
+    fn checksum_of_copy(&self, disk: &dyn StorageBackend) -> io::Result<Checksum> {
         let mut header = [0; HEADER_BYTES];
         let mut hasher = crc32fast::Hasher::new();
         disk.read(0, &mut header)?;

@@ -1,5 +1,8 @@
-//! Which sealed records are stored, as ranges of sequence numbers. Those numbers are signed, unlike the log indexes of
-//! seals, so nodes compare them to find what they lack.
+//! Tracks which sealed records are stored, as ranges of sequence numbers.
+//!
+//! A record has two positions. Its *sequence number* is signed, so nodes compare these numbers to find what they lack.
+//! Its *seal* is the log entry that made its batch final, and the store keeps batches by that log index. The two orders
+//! can differ, because a batch can be sealed before an earlier one.
 
 use std::ops::RangeInclusive;
 
@@ -27,6 +30,7 @@ impl Records {
             let deleted = RecordSet::of(self.genesis, 1..=view.value(rows::DELETED_UP_TO)?.unwrap_or(0));
             let deleted = deleted.without(&stored);
 
+            // The records of validator sets that an admin has withdrawn stay on the disk, but count as no copies.
             let sets = view.withdrawn_sets()?;
             let withdrawn = sets.records().intersection(&stored);
             let stored = stored.without(&withdrawn);
@@ -43,12 +47,13 @@ impl Records {
         })
     }
 
-    /// Of the stored records with this sequence number or a higher one: the earliest seal, and the lowest number.
+    /// Looks at the stored records from this sequence number on. Returns the log index of their earliest seal and their
+    /// lowest number; `None` if there are none.
     pub fn first_seal_from(&self, sequence: u64) -> Result<Option<(LogIndex, u64)>, StoreError> {
         self.read(|view| {
             let from = view.last_up_to(Table::Sequences, sequence)?.map_or(sequence, |(key, _)| key.number);
             let mut found = None;
-            // Validators sign only the oldest unsealed batches, so no batch overtakes more than those.
+            // Validators sign only the oldest unsealed batches, so the earliest seal is among these first rows.
             for row in view.rows(Table::Sequences, from..=u64::MAX, Direction::Forward)?.take(OPEN_BATCHES + 1) {
                 let (key, row) = row?;
                 let (seal, count) = rows::decode_sequence(key.number, &row)?;
@@ -74,7 +79,7 @@ impl Records {
 }
 
 impl RecordsTransaction<'_> {
-    /// Notes a stored batch. A repeated call changes nothing.
+    /// Adds the numbers of a stored batch, and joins them with adjacent ranges. A repeated call changes nothing.
     pub(super) fn cover(&mut self, sequences: RangeInclusive<u64>) -> Result<(), StoreError> {
         let (mut first, mut last) = sequences.into_inner();
         while let Some(range) = self.take_range(first.saturating_sub(1)..=last.saturating_add(1))? {

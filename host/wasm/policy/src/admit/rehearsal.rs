@@ -1,6 +1,11 @@
-//! Runs an admitted policy forward in time, to find faults that the single calls of the self-test cannot show: a pay
-//! day above `guardrails.points_member`, a limit that only the cluster's size exceeds, a mistake in the code that bans,
-//! or a reading that the policy does not expect.
+//! Runs a policy through many invented rounds, to find faults that the single calls of the self-test cannot show.
+//!
+//! A rehearsal has three parts, and each consists of *runs* of consecutive rounds:
+//!
+//! 1. All members are healthy. This finds a limit that only the cluster's size exceeds, and pay above
+//!    `guardrails.points_member`. A policy may save up points, so each run ends on a *pay day*, when most periods end.
+//! 2. A member stays down until it is banned. This finds mistakes in the code that bans.
+//! 3. Members send extreme readings, which the policy may not expect.
 //!
 //! The members are synthetic. A fault is therefore a concern that an operator can accept, and no reason to refuse the staging.
 
@@ -32,11 +37,11 @@ const HEALTHY_ROW: usize = 1;
 const DOWN_ROW: usize = 0;
 /// Most rounds of the run in which a member stays down until it is banned.
 const OUTAGE_ROUNDS: u64 = 32_768;
-/// Most policies ban within this many rounds. An interpreter on a busy machine needs longer for them, and gets the time
-/// limit [`SLOW_FACTOR`] times.
+/// Most policies ban within this many rounds. A policy in an interpreted language may be slow to get there, so the time
+/// limit is multiplied by [`SLOW_FACTOR`] until then.
 const USUAL_BAN_ROUNDS: u64 = 256;
 const SLOW_FACTOR: u32 = 5;
-/// Rounds that follow the ban, and those of the whole run of a reward policy.
+/// Rounds of the outage run after the ban. A reward policy bans nobody, so its whole outage run has this length.
 const RETURN_ROUNDS: u64 = 16;
 /// The other member of that run is down for this many rounds, which by default suspends it.
 const SHORT_OUTAGE_ROUNDS: u64 = 3;

@@ -1,5 +1,7 @@
 //! Tests the limits of the REST listener as they are shipped, on a paused clock and a simulated line.
 
+use std::time::Duration;
+
 use axum::body::Bytes;
 use axum::extract::Path;
 use axum::routing::{get, post};
