@@ -42,15 +42,11 @@ impl ShowSettings {
         let api = self.source.api()?;
         let mut answer = api.get(op::Settings).await?;
 
-        let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
-        let usual = Settings::of_new_cluster();
-        let mut defaults = Settings { interval_ms: interval_ms.unwrap_or(usual.interval_ms), ..usual.clone() };
-        defaults.fit_periods(&usual, |_| false);
-        defaults.interval_ms = usual.interval_ms;
+        let defaults = defaults_for_interval(answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64));
         if let Some(settings) = answer.get_mut("settings").and_then(Value::as_object_mut) {
             let has_text = |key: &str| self.text.as_ref().is_none_or(|text| key.contains(text.as_str()));
             settings.retain(|key, value| {
-                has_text(key) && (!self.changed || other_default(&defaults, key, value).is_some())
+                has_text(key) && (!self.changed || default_if_changed(&defaults, key, value).is_some())
             });
         }
 
@@ -63,8 +59,16 @@ impl ShowSettings {
     }
 }
 
+/// Some periods have defaults that depend on the length of a round. That length keeps its own default.
+fn defaults_for_interval(interval_ms: Option<u64>) -> Settings {
+    let usual = Settings::of_new_cluster();
+    let mut defaults = Settings { interval_ms: interval_ms.unwrap_or(usual.interval_ms), ..usual.clone() };
+    defaults.fit_periods(&usual, |_| false);
+    Settings { interval_ms: usual.interval_ms, ..defaults }
+}
+
 /// The default of a key, if `value` is not the default.
-fn other_default(defaults: &Settings, key: &str, value: &Value) -> Option<String> {
+fn default_if_changed(defaults: &Settings, key: &str, value: &Value) -> Option<String> {
     let text = unquoted(value);
     defaults.value(key).filter(|default| *default != text)
 }
@@ -74,7 +78,7 @@ fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
     for (key, value) in &answer.settings {
         let text = unquoted(value);
         let readable = field(&answer.readable.get(key.as_ref()).cloned());
-        columns.row([key.to_string(), text, readable, other_default(defaults, key, value).unwrap_or_default()]);
+        columns.row([key.to_string(), text, readable, default_if_changed(defaults, key, value).unwrap_or_default()]);
     }
 
     let mut text = columns.text("no setting matches; the rules for bans and rewards are in `pingward policy list`");

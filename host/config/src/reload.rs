@@ -3,7 +3,7 @@
 use crate::schema::schema;
 use crate::{Config, Role, keys};
 
-/// The keys with a field that a reload applies.
+/// Keys of [`Config`] that apply without a restart.
 const RELOADED: [&str; 5] = [
     keys::VALIDATORS.name,
     keys::ALLOW_NETWORKS.name,
@@ -13,7 +13,7 @@ const RELOADED: [&str; 5] = [
 ];
 
 impl Config {
-    /// Takes the settings of the REST address that a reload applies from `new`.
+    /// Copies the admin token's switch and the TLS certificate from `new`. Turning TLS on or off needs a restart.
     pub fn adopt_access(&mut self, new: &Self) {
         self.admin_token = new.admin_token;
         if self.tls.is_some() && new.tls.is_some() {

@@ -99,7 +99,7 @@ impl OpenRequest {
         }
 
         let draft = state.shown_payout(open).map(|(shown, rows)| {
-            let payout = state.without_changed_rows(shown, rows);
+            let payout = state.with_unpayable_rows_returned(shown, rows);
             Draft::new(state, payout, rows.into(), now_ms)
         });
         Ok(Self { request, draft })

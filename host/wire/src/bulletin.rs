@@ -11,7 +11,7 @@ use crate::text::Alphabet::Plain;
 
 /// Most alerts in one bulletin.
 pub const ALERTS: usize = 50;
-/// Most members that one bulletin has facts about. Of further ones, only the super itself knows.
+/// Most members that one bulletin has facts about. Facts about further members are not sent.
 pub const MEMBERS: usize = 500;
 /// Longer texts are cut, bytes.
 const CODE_BYTES: usize = 64;
@@ -19,7 +19,7 @@ const FACT_BYTES: usize = 300;
 const TEXT_BYTES: usize = 2_000;
 /// Longer parts of a hint are dropped, bytes.
 const PARTS_BYTES: usize = 4_000;
-/// The doubling wait allows fewer handovers in an hour.
+/// Most transfers of leadership in one bulletin. The wait between them doubles, so an hour has fewer.
 const HANDOVERS: usize = 32;
 
 /// What one super knows about the cluster's problems.
@@ -34,7 +34,7 @@ pub struct Bulletin {
     pub omitted_alerts: u32,
     /// The validators that are connected to it.
     pub validators: BTreeSet<NodeId>,
-    /// For how long those have been a quorum, ms; `None` if they are none.
+    /// For how long these validators have formed a quorum, ms; `None` if they do not.
     pub quorum_for_ms: Option<u64>,
     /// The batches that are stuck.
     pub stuck: Vec<u64>,
@@ -84,7 +84,7 @@ pub struct CollectorFailure {
     pub reason: String,
 }
 
-/// Whose a bulletin is, and how old. Its sender may only pass it on.
+/// A bulletin's author and age. The sender can be another super, which forwards it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     pub author: NodeId,

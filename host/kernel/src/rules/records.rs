@@ -21,7 +21,7 @@
 //! signatures, and a [`witness`](crate::model::records::witness) detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
 //! A batch that gets no quorum can have further [`attempts`], as after a [`disagreement`]. Signers also sign their [`times`](crate::model::records::times).
 //!
-//! An ended set counts only for its [`tenure`](crate::model::records::tenure), and an admin can withdraw it: see [`set_limits`]. A restore limits
+//! An ended set counts only for its tenure ([`tenures`]), and an admin can withdraw it ([`withdrawals`]). A restore limits
 //! the times that earlier sets can prove ([`incarnation_end`]), and an admin can add lost sets ([`set_import`]).
 //!
 //! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores. [`retention`] says
@@ -50,9 +50,10 @@ pub mod past;
 pub mod retention;
 pub mod seal;
 pub mod set_import;
-pub mod set_limits;
+pub mod tenures;
 pub mod usage;
 pub mod validators;
+pub mod withdrawals;
 
 #[cfg(test)]
 pub(crate) mod tests;

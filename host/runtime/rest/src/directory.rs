@@ -1,4 +1,4 @@
-//! The directory of supers and validators. Every key may read it, as it may over gRPC.
+//! The directory of supers and validators. Any node may read it, as it may over gRPC.
 
 use std::sync::Arc;
 
@@ -10,10 +10,12 @@ use axum::response::Response;
 
 use crate::App;
 
+/// The directory in an envelope with a super's signature.
 pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
     Arc::clone(&app.context.part).signed_directory(&app).await
 }
 
+/// The same directory as plain JSON, with the validators' keys.
 pub async fn validator_keys(State(app): State<App>) -> Result<Json<Directory>, Problem> {
     known_directory(&app).await.map(Json)
 }

@@ -67,7 +67,7 @@ impl World {
         };
         match process.load().answer_hello(process.state.check_hello(&hello), arrival) {
             HelloAnswer::Refuse(refusal) => self.refuse(id, &pending, refusal),
-            HelloAnswer::Full(refusal) => {
+            HelloAnswer::AtCapacity(refusal) => {
                 let Some(spare) = process.spare_stream(own, &hello.join.node, pending.hello.intent) else {
                     return self.refuse(id, &pending, refusal);
                 };

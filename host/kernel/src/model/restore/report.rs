@@ -4,10 +4,11 @@ use minicbor::{Decode, Encode};
 
 use crate::{NodeId, Points};
 
-/// Names that a [`Finding`] has.
+/// The most names that a [`Finding`] lists as examples.
 pub const EXAMPLES: usize = 5;
 
-/// The report of a restore. [`State::restore_differences`](crate::State::restore_differences) has its list.
+/// The report of a restore. [`State::restore_differences`](crate::State::restore_differences) lists what
+/// differs from the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreReport {
     /// The cluster's time in the backup, ms since 1970.
@@ -19,7 +20,7 @@ pub struct RestoreReport {
     /// The time of the state from which decisions were [recovered](crate::restore::recovery); `None` if there was none.
     #[n(2)]
     pub recovered_until_ms: Option<u64>,
-    /// All that a restore at feature level 6 has stored of its list; empty from level 7 on.
+    /// Counts of the differences, which only a restore at feature level 6 has stored.
     #[n(3)]
     pub findings: Vec<Finding>,
 }

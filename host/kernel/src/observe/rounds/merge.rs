@@ -42,12 +42,12 @@ pub use validate::{PartialError, check, check_lengths};
 /// The facts about a member's messages. One super that saw such a message is enough.
 const MESSAGE_FACTS: u16 = fact::LATE | fact::STALE_NONCE | fact::OUT_OF_TURN | fact::MALFORMED | fact::FLOOD;
 
-/// Merges the partial reports of the round `open`, and adds the guard's result. `queue` is the queue after the
+/// Merges the partial reports of the round `open`, and adds the guard's result. `base_queue` is the queue after the
 /// settlement of `open.base`, which the supers walked. The merged report follows the queue of `state`, in which the
 /// previous round is the last settled one. Every partial report must have passed [`check`] and [`check_lengths`], with
 /// at most one per seat.
-pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[PartialReport]) -> Report {
-    merge_without(None, state, open, queue, partials)
+pub fn merge(state: &State, open: &OpenRound, base_queue: &[NodeId], partials: &[PartialReport]) -> Report {
+    merge_without(None, state, open, base_queue, partials)
 }
 
 /// Like [`merge`], as if an excuse did not exist. Simulations use this to show which scenario needs it.
@@ -55,13 +55,13 @@ pub fn merge_without(
     without: Option<ExcuseKind>,
     state: &State,
     open: &OpenRound,
-    queue: &[NodeId],
+    base_queue: &[NodeId],
     partials: &[PartialReport],
 ) -> Report {
     // The result must not depend on the order in which the reports arrived.
     let mut partials: Vec<&PartialReport> = partials.iter().collect();
     partials.sort_by_key(|partial| partial.seat);
-    let positions = PositionMap::between(queue, &state.members.queue);
+    let positions = PositionMap::between(base_queue, &state.members.queue);
 
     // Followers that lost a super reconnect within the spread that the other supers announce. The supers' own trouble
     // therefore decides for how long an absence is excused.
@@ -148,14 +148,14 @@ fn merge_pings(
     positions: &PositionMap,
     grace_rounds: u64,
 ) -> Vec<Pings> {
-    // At a silence, each super has tested its own link. If it reached hardly anyone, the silence is *unconfirmed*. If
-    // it only had trouble on the path to that member, it *doubts the link*. An unconfirmed silence implies that doubt.
+    // When a member was silent, each super has tested its own link. The silence is *unconfirmed* if the super reached
+    // hardly anyone. The super *doubts the link* in that case, and also if only its path to that member had trouble.
     let unconfirmed = seats_with_fact(fact::UNCONFIRMED, partials, positions);
     let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, partials, positions);
     let can_confirm =
         if state.has(Feature::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
 
-    // The only working member has no others with which a super could test its link, so it has a test of its own.
+    // A super tests its link with other members. If only one member works, a separate test applies to that member.
     let lone = Lone::of(state);
     let doubted_lone = lone.filter(|lone| lone.is_doubted(state, report, seats_at(&doubting, lone.at), grace_rounds));
 

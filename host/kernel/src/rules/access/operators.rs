@@ -30,7 +30,8 @@ impl Validity {
         let asked_ms = valid_ms.into_iter().chain(old_valid_ms).min().map(|valid_ms| now_ms.saturating_add(valid_ms));
         let expires_ms = asked_ms.into_iter().chain(latest_ms).min();
 
-        // Otherwise a renewal before that of the creator would shorten the validity of all later ones.
+        // The creator's expiry may leave this one unchanged. `added_ms` then stays too, because the next renewal takes its
+        // length from the difference of the two.
         if expires_ms.is_some() && expires_ms == self.expires_ms { self } else { Self { added_ms: now_ms, expires_ms } }
     }
 }

@@ -78,7 +78,7 @@ pub enum HelloAnswer {
     /// The super has no capacity for another follower, and sends this refusal. If the node
     /// [may displace](State::may_displace) a member with a [spare stream](State::has_spare_stream), that member gets
     /// the refusal instead, and the hello is answered again.
-    Full(HelloRejection),
+    AtCapacity(HelloRejection),
 }
 
 /// Why a super does not accept a follower, and when the follower may retry.
@@ -103,10 +103,12 @@ impl SuperLoad {
             (Err(refusal), _) => HelloAnswer::Refuse(refusal),
             (Ok(_), Some(from)) => HelloAnswer::Refuse(HelloRejection::SameKey { from }),
             // After `Busy`, followers of every release dial the next super at once. After `Full`, they would wait for all.
-            _ if !has_capacity => HelloAnswer::Full(HelloRejection::Busy { retry_ms: full_retry_ms(self.interval_ms) }),
+            _ if !has_capacity => {
+                HelloAnswer::AtCapacity(HelloRejection::Busy { retry_ms: full_retry_ms(self.interval_ms) })
+            }
             _ if !arrival.is_open => HelloAnswer::Wait,
-            (Ok(true), None) => HelloAnswer::Join,
-            (Ok(false), None) => HelloAnswer::Welcome,
+            (Ok(needs_join), None) if needs_join => HelloAnswer::Join,
+            (Ok(_), None) => HelloAnswer::Welcome,
         }
     }
 
@@ -204,7 +206,7 @@ mod tests {
         assert_eq!(refused, HelloAnswer::Refuse(HelloRejection::Retired));
 
         let busy = HelloRejection::Busy { retry_ms: 100_000 };
-        assert_eq!(full.answer_hello(Ok(true), closed.clone()), HelloAnswer::Full(busy));
+        assert_eq!(full.answer_hello(Ok(true), closed.clone()), HelloAnswer::AtCapacity(busy));
         assert_eq!(LOAD.answer_hello(Ok(true), closed), HelloAnswer::Wait);
         assert_eq!(LOAD.answer_hello(Ok(true), NEW), HelloAnswer::Join);
         assert_eq!(full.answer_hello(Ok(false), Arrival { is_attached: true, ..NEW }), HelloAnswer::Welcome);

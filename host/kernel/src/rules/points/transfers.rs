@@ -31,7 +31,7 @@ impl State {
 
         let Transfer { from, sequence, expires_ms, to, digest, .. } = *transfer;
         let amount = to_points(transfer.amount);
-        let fee = self.transfer_fee(to);
+        let fee = self.new_wallet_fee(to);
         let stored_to = self.has(Feature::RepeatsByContent).then_some(to);
         let Some(payer) = self.ledger.wallets.get(&from) else { return Err(Rejection::UnknownNode) };
         let mut receipts = payer.transfer.as_ref().and_then(|last| last.receipts.clone());
@@ -96,7 +96,7 @@ impl State {
             return Some(Err(rejection));
         }
 
-        let min = to_unsigned(self.transfer_fee(transfer.to)) + 1;
+        let min = to_unsigned(self.new_wallet_fee(transfer.to)) + 1;
         let max = self.points_max();
         if transfer.amount < min || transfer.amount > max {
             return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min, max }));
@@ -110,7 +110,7 @@ impl State {
     }
 
     /// The fee for a transfer that creates the receiving wallet; 0 if the wallet exists.
-    fn transfer_fee(&self, to: NodeId) -> Points {
+    fn new_wallet_fee(&self, to: NodeId) -> Points {
         if self.ledger.wallets.contains_key(&to) { Points::ZERO } else { to_points(self.settings.active.wallet_fee) }
     }
 }

@@ -6,8 +6,8 @@ use crate::model::members::KeyStatus;
 use crate::model::points::Wallet;
 
 impl State {
-    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last,
-    /// those with a [`KeyStatus`], and those of the latest former members.
+    /// Drops wallets that have been empty for a day, except those of admitted and expelled keys. Of retired keys,
+    /// replaced keys and former members, the latest wallets stay too, up to a limit for each kind.
     pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64) {
         let is_expired = |wallet: &Wallet| {
             let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);

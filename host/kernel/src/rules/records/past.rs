@@ -8,7 +8,7 @@ use core::slice;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::set_import::KeyConflict;
-use super::set_limits::lacks_keys;
+use super::withdrawals::lacks_keys;
 use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
 use crate::model::records::past::count_keys;
 use crate::model::records::{EarlierSets, PastRecords, RecordFacts, RecordSet, SetLimits, Validators};
@@ -162,7 +162,7 @@ impl State {
         let limits = if self.has(Feature::Tenures) {
             self.records.validators.limits.clone()
         } else {
-            Some(self.unknown_limits())
+            Some(self.assumed_limits())
         };
         sets.push(EarlierSets {
             limits,

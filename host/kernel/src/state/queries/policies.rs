@@ -14,7 +14,7 @@ impl State {
         self.policies.get(&digest).map(|row| (digest, row))
     }
 
-    /// `None` if the slot is neutral.
+    /// The layout of the bytes that the slot's policy keeps for each member; `None` if the slot has no policy.
     pub(crate) fn present_layout(&self, slot: Slot) -> Option<Layout> {
         match &self.slot(slot).row.present {
             Some(present) => Some(present.layout.clone()),

@@ -103,7 +103,7 @@ impl Supernode {
         match self.load().answer_hello(checked, arrival) {
             HelloAnswer::Welcome => self.accept(*attach),
             HelloAnswer::Wait => self.queue_hello(attach),
-            HelloAnswer::Full(refusal) => match self.take_spare_stream(&attach) {
+            HelloAnswer::AtCapacity(refusal) => match self.take_spare_stream(&attach) {
                 Some(displaced) => {
                     // Its other super may have failed since the last round.
                     self.observe(|observer, machine| observer.excuse_until_retry(machine, displaced, &refusal));

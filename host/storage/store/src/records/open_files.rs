@@ -1,8 +1,10 @@
-//! The open index with its segments: how they are opened, written and checkpointed.
+//! Opens, writes and checkpoints the files of records: the *segments* with the batches, and the database that locates them.
 //!
 //! A write appends one frame to the active segment and flushes it. Its rows stay in memory until a checkpoint commits
-//! them to the database. Only a checkpoint changes the list of segments: a new segment is created before it, and unused
-//! ones are deleted after it. Every listed segment therefore exists after any crash.
+//! them to the database. The frames since the last checkpoint are the *tail*, from which a start recovers those rows.
+//!
+//! Only a checkpoint changes the list of segments: a new segment is created before it, and unused ones are deleted after
+//! it. Every listed segment therefore exists after any crash.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +28,7 @@ use crate::disk::tables::{RECORDS_META, SEGMENTS, U64Table};
 use crate::error::{StoreError, disk_error};
 use crate::{Disk, FileKind};
 
-/// Page cache of the index, in bytes.
+/// Page cache of the database, in bytes.
 const CACHE_BYTES: usize = 16 << 20;
 /// A checkpoint is due after this many bytes of frames, because a start reads the tail into memory.
 const CHECKPOINT_BYTES: u64 = 16 << 20;
@@ -39,6 +41,7 @@ pub(crate) struct OpenFiles {
     /// It has a read transaction, so it must be dropped before the database.
     view: RwLock<Arc<View>>,
     pub(crate) database: Database,
+    /// The indexes for searches.
     indexes: PerIndex<Index>,
     pub(super) segments: Segments,
     writer: Mutex<Writer>,
@@ -58,6 +61,12 @@ impl fmt::Debug for OpenFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OpenFiles").finish_non_exhaustive()
     }
+}
+
+/// Adds a segment to the list, or updates its end there.
+fn register_segment(view: &mut View, segment: &ActiveSegment) -> Result<(), StoreError> {
+    view.set(Table::Segments.key(segment.number), Some(&encode("segments", &segment.end)?));
+    Ok(())
 }
 
 impl OpenFiles {
@@ -109,7 +118,7 @@ impl OpenFiles {
         })
     }
 
-    /// Checks the segments, and completes the index from their tail.
+    /// Checks the segments, and recovers the rows of their tail.
     fn recover(database: Database, segments: Segments, tuning: Tuning) -> Result<Self, StoreError> {
         let reader = database.begin_read()?;
         let indexes = PerIndex::create(|kind| Index::open(kind, tuning.buffer_records, &reader))?;
@@ -127,7 +136,7 @@ impl OpenFiles {
         Ok(Self { view: RwLock::new(Arc::new(view)), database, indexes, segments, writer: Mutex::new(writer), tuning })
     }
 
-    /// The index after the last durable write.
+    /// All rows after the last durable write.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.read())
     }
@@ -188,13 +197,10 @@ impl OpenFiles {
     fn checkpoint(&self, writer: &mut Writer, begins_segment: bool) -> Result<(), StoreError> {
         writer.is_unfinished = true;
         let mut view = View::clone(&self.view());
-        let mut list = |segment: &ActiveSegment| {
-            encode("segments", &segment.end).map(|row| view.set(Table::Segments.key(segment.number), Some(&row)))
-        };
-        list(&writer.active)?;
+        register_segment(&mut view, &writer.active)?;
         if begins_segment {
             writer.active = self.segments.create(writer.active.number + 1)?;
-            list(&writer.active)?;
+            register_segment(&mut view, &writer.active)?;
         }
 
         let mut has_unused = false;

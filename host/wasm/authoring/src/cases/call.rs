@@ -1,5 +1,6 @@
-//! Cases with one call: compares the policy's result with the expected one. The host checks the result first, as in a
-//! cluster, but applies no guardrails.
+//! Runs a test case that has one call: validates its rows, builds the policy's inputs, and compares the result.
+//!
+//! The host checks the result first, as in a cluster, but applies no guardrails.
 
 use kernel::base::format::hex;
 use kernel::model::members::readings::MISSING;
@@ -331,8 +332,7 @@ fn bit_mask(names: &[String], known: &[&str], bits: u32) -> u32 {
 
 /// Whether the policy's schema names an earlier layout, whose rows it gets with zeros at their end.
 fn takes_earlier_rows(description: &Description) -> bool {
-    let schema = MemorySchema::new(description, Digest::default());
-    schema.name() != schema.declaration
+    MemorySchema::new(description, Digest::default()).has_predecessor()
 }
 
 fn row_memory(row: &Row, description: &Description) -> Result<Vec<u8>, InvalidValue> {

@@ -143,20 +143,20 @@ impl SyntheticRehearsal<'_> {
         let began = Instant::now();
         let time_limit = |round| if round <= USUAL_BAN_ROUNDS { time * SLOW_FACTOR } else { time };
         for round in (1..).take_while(|round| began.elapsed() < time_limit(*round)) {
-            let is_down = |at| at == 0 && result.reached_ban != Some(true) || at == 1 && round <= SHORT_OUTAGE_ROUNDS;
-            let mut inputs = self.inputs(&classes, is_down);
+            let are_down = [result.reached_ban != Some(true), round <= SHORT_OUTAGE_ROUNDS];
+            let mut inputs = self.inputs(&classes, |at| are_down.get(at) == Some(&true));
             inputs.members.strikes = before.members.strikes;
             inputs.members.standing = before.members.standing;
             inputs.memory = before.memory;
             inputs.round.number = PAY_DAY_ROUND + round;
             inputs.round.now_ms = PAY_DAY_MS.saturating_add(round.saturating_mul(interval_ms));
             inputs.round.seed = Digest::of(&round.to_le_bytes());
-            // The other runs show the pay, with the cluster's number of members.
+            // Disable the limit on pay. The other runs test it, with the cluster's number of members.
             inputs.settings.points_member = u64::MAX;
 
             result.rounds += 1;
             match self.decide(&mut inputs) {
-                Ok(true) if result.reached_ban == Some(false) => {
+                Ok(is_banned) if is_banned && result.reached_ban == Some(false) => {
                     result.reached_ban = Some(true);
                     last_round = round + RETURN_ROUNDS;
                 }
@@ -183,6 +183,7 @@ impl SyntheticRehearsal<'_> {
     /// The same extreme reading for all members finds sums that overflow. One follower alone can cause a single outlier,
     /// which the random readings of a large cluster never have.
     fn run_readings(&self, deadline: Instant, tried: &mut u64) -> Option<RehearsalFault> {
+        // A policy that uses no readings needs no such run.
         self.policy.description().readings().next()?;
 
         let shared = EXTREME_READINGS.map(|reading| (reading, reading));
@@ -269,7 +270,7 @@ impl SyntheticRehearsal<'_> {
     ) -> Option<RehearsalFault> {
         let mut inputs = self.inputs(classes, |_| false);
         let interval_ms = self.settings.interval_ms;
-        // A fixed pool can fit the cluster, but not a few members. Without memory, the run with all members shows the pay.
+        // A fixed pool can fit the cluster, but not a few members. Without memory, the run with all members tests the limit.
         if classes.len() < self.classes.len() && self.policy.description().memory_bytes == 0 {
             inputs.settings.points_member = u64::MAX;
         }

@@ -1,4 +1,6 @@
 //! Writes the files of an export, so that no transfers of an earlier export stay beside them.
+//!
+//! *Safe* is a wallet with several signers. It reads only so few transfers from a file that an export may need several.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -54,9 +56,11 @@ impl Export {
             );
         }
         let destinations = paths.iter().map(|path| Destination::find(path, existing)).collect::<Result<Vec<_>, _>>()?;
+        // Deleting the earlier files needs the same permission from the user as overwriting them.
         old.iter().try_for_each(|path| Destination::find(path, existing).map(drop))?;
 
-        // A full disk must leave the earlier export. Its files then go first, so that two exports never mix.
+        // Write the new files under temporary names first, so that a full disk keeps the earlier export. Then delete the
+        // earlier files before the new ones get their names, so that two exports never mix.
         let prepared = destinations.iter().zip(files).map(|(destination, file)| destination.prepare(file));
         let prepared = prepared.collect::<Result<Vec<_>, _>>()?;
         old.iter()

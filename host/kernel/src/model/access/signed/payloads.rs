@@ -1,4 +1,4 @@
-//! The header of a record's signed payload.
+//! Parses the JSON of signed payloads, and checks the header of a record.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -88,7 +88,7 @@ impl MemorySchema {
     }
 
     /// Whether the declaration names any older layout.
-    pub(crate) fn has_predecessor(&self) -> bool {
+    pub fn has_predecessor(&self) -> bool {
         self.name() != self.declaration
     }
 

@@ -120,7 +120,7 @@ impl State {
         }
         self.check_new_payout(request)?;
         if let Some((_, payout, rows)) = self.requested_close(request) {
-            return Ok(PayoutPlan::New(self.without_changed_rows(payout, rows), rows.into()));
+            return Ok(PayoutPlan::New(self.with_unpayable_rows_returned(payout, rows), rows.into()));
         }
 
         let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];

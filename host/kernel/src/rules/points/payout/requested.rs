@@ -36,7 +36,7 @@ impl State {
     }
 
     /// The payout that a request would close now.
-    pub fn without_changed_rows(&self, shown: &Payout, rows: &[PayoutRow]) -> Payout {
+    pub fn with_unpayable_rows_returned(&self, shown: &Payout, rows: &[PayoutRow]) -> Payout {
         let mut payout = Payout {
             round: self.rounds.settled,
             time_ms: self.clock.stamp_ms,
@@ -45,7 +45,7 @@ impl State {
             ..shown.clone()
         };
 
-        // After a restore, two members can become one.
+        // Sum the points of the rows for each member, because a restore can merge two members into one.
         let mut taken = BTreeMap::new();
         for (position, row) in rows.iter().enumerate() {
             let node = self.latest_key(&row.node);

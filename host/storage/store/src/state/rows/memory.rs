@@ -11,8 +11,10 @@ use crate::state::rows::slot;
 
 const TABLE: &str = "memory";
 
-/// The key of a row. The lower 32 bits are the block (member number / 256), and the slot has the bits 33 to 39. The place
-/// was once a single bit, so its lowest bit is bit 32, and the others begin at bit 40.
+/// The key of a row. The *place* selects the slot's present memory, or one that is saved for a rollback.
+///
+/// Bits 0 to 31 are the block (member number / 256), and bits 33 to 39 the slot. Older formats have only one bit for the
+/// place, so its lowest bit is bit 32, and the others begin at bit 40.
 fn key(slot: Slot, MemoryPlace(place): MemoryPlace, block: u32) -> u64 {
     u64::from(place >> 1) << 40 | slot::number(slot) << 33 | u64::from(place & 1) << 32 | u64::from(block)
 }

@@ -1,89 +1,10 @@
-//! What limits the trust in earlier sets of validators: their [`tenure`](crate::model::records::tenure), and an admin's withdrawal.
-//!
-//! The present set's tenure grows with each seal, so it has a field of its own in `state.records`. It moves here when the set ends.
-//! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*, up to the
-//! [end of its incarnation](super::incarnation_end).
+//! An admin can *withdraw* an ended set of validators, for example after its keys were stolen. None of its proofs count then.
 
 use super::incarnation_end::end_text;
-use crate::model::records::{
-    Batch, Certificate, EarlierSets, ProofScope, RecordSet, SetId, SetLimits, Tenure, Withdrawal,
-};
-use crate::{
-    ChangeLogEntry, ChangeSubject, Cure, Decision, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, State,
-};
+use crate::model::records::{Batch, EarlierSets, RecordSet, SetId, SetLimits, Tenure, Withdrawal};
+use crate::{ChangeLogEntry, ChangeSubject, Cure, Decision, Effects, NodeId, Rejection, Reply, State};
 
 impl State {
-    /// Adds a sealed proof to the tenure of the present set.
-    pub(crate) fn extend_tenure(&mut self, proof: &ProofScope<'_>) {
-        if self.has(Feature::Tenures) {
-            self.records.extend_tenure(proof);
-        }
-    }
-
-    /// Stores the tenure of the present set, which is about to end.
-    pub(super) fn end_tenure(&mut self) {
-        let version = self.records.validators.version;
-        if version == 0 || !self.has(Feature::Tenures) {
-            return;
-        }
-
-        // The set may have sealed more in the history that the cluster has lost. One validator's word would not do here.
-        let noted = self.records.replace_tenure(None).unwrap_or_default();
-        let tenure = if self.has_lost_records() { Tenure::UNLIMITED } else { noted };
-        self.records.validators_mut().limits.get_or_insert_default().tenures.insert(version, tenure);
-    }
-
-    /// A quorum of the present set has proved a lost batch. If its set has ended since, that tenure is too short.
-    pub(crate) fn lift_tenure(&mut self, lost: &Certificate, effects: &mut Effects) {
-        let limits = self.records.validators_mut().limits.as_mut();
-        if let Some(tenure) = limits.and_then(|limits| limits.tenures.get_mut(&lost.attestation.set_version)) {
-            *tenure = Tenure::UNLIMITED;
-            self.publish_keys(effects);
-        }
-    }
-
-    /// When the cluster reaches [`Feature::Tenures`], limits all its sets to the numbers that are sealed by now.
-    pub(crate) fn begin_tenures(&mut self, from: FeatureLevel, effects: &mut Effects) {
-        if from.has(Feature::Tenures) || !self.has(Feature::Tenures) || self.records.validators.version == 0 {
-            return;
-        }
-
-        self.records.replace_tenure(Some(self.unknown_tenure()));
-        self.records.validators_mut().limits = Some(self.unknown_limits());
-        self.publish_keys(effects);
-    }
-
-    /// The limits of the ended sets of a state that has noted no tenures.
-    pub(super) fn unknown_limits(&self) -> SetLimits {
-        let tenure = self.unknown_tenure();
-        let ended =
-            self.records.validators.sets.iter().filter(|(version, _)| *version < self.records.validators.version);
-        SetLimits { tenures: ended.map(|(version, _)| (*version, tenure)).collect(), ..SetLimits::default() }
-    }
-
-    fn unknown_tenure(&self) -> Tenure {
-        if self.has_lost_records() {
-            return Tenure::UNLIMITED;
-        }
-
-        // The newest batches may still be open.
-        let mut last_record = self.records.counters.sequence;
-        let mut last_batch = self.records.counters.batch;
-        while let Some(open) = self.records.batches.get(&last_batch).filter(|batch| batch.sealed.is_none()) {
-            last_record = open.first_sequence - 1;
-            last_batch -= 1;
-        }
-        Tenure::unknown(last_record, last_batch, self.ledger.statement.map_or(0, |last| last.round.0))
-    }
-
-    /// Stores the validators after a change of tenures or withdrawals, and makes all nodes fetch the directory.
-    pub(super) fn publish_keys(&mut self, effects: &mut Effects) {
-        if self.has(Feature::Tenures) {
-            self.records.note_changed_keys(effects.index);
-        }
-        self.announce_validators(effects);
-    }
-
     /// Whether an admin has withdrawn the set that sealed a batch.
     pub fn is_withdrawn(&self, batch: &Batch) -> bool {
         let limits = self.records.validators.limits.as_ref();
@@ -127,7 +48,8 @@ impl State {
         Ok(Reply::Changed { count })
     }
 
-    /// Logs the decisions that a saved directory brings back after a restore, which may have lost their first lines.
+    /// Logs the decisions that a saved directory brings back after a restore. The restore may have lost their
+    /// entries in the change log.
     pub(super) fn log_learned_decisions(&self, new: &EarlierSets, admin: Option<Decision<'_>>, effects: &mut Effects) {
         let genesis = new.genesis;
         let known = self.records.validators.earlier_of(genesis);
