@@ -10,7 +10,6 @@ mod sets;
 use std::fs;
 use std::path::Path;
 
-use api::directory::Directory;
 use cluster::kit::{Process, Site, get, request, run, run_err, seal_record, start_super, try_get, until};
 use kernel::Digest;
 use kernel::base::format::format_utc;

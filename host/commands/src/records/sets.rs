@@ -76,7 +76,7 @@ pub struct ListSets {
 impl ListSets {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let directory: Directory = self.connection.api()?.read(op::ValidatorKeys).await?;
-        let sets: Vec<KnownSet<'_>> = trust::known_sets(directory).collect();
+        let sets: Vec<KnownSet<'_>> = trust::known_sets(&directory).collect();
 
         let views: Vec<SetView> = sets.iter().map(SetView::of).collect();
         self.connection.output.print(&serde_json::json!({ "sets": to_json(&views) }), |_| sets_text(&sets))

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
 
-use api::directory::Directory;
 use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
     Site, Website, free_address, get, repeat_during_elections, run_err, start_followers, start_super, until,

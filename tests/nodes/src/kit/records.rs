@@ -137,7 +137,7 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     record.proof.check(digest).unwrap();
     let directory = part.directory.borrow().clone();
     let certificate = &record.proof.certificate;
-    match directory.map(|it| trust::signers_of(it, &ProofScope::of_batch(certificate))) {
+    match directory.map(|it| trust::signers_of(&it, &ProofScope::of_batch(certificate))) {
         None | Some(Err(SetError::Unknown(_))) => {}
         Some(signers) => signers.map(|it| certificate.check(&it.keys, it.quorum)).unwrap().unwrap(),
     }

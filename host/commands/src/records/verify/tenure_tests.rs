@@ -303,7 +303,7 @@ impl Cluster {
 
     /// Lets the saved keys count, and reopens the sets that `verify` names. Returns their number.
     fn follow_advice(&mut self, saved: &Directory) -> usize {
-        let saved = trust::record_facts(&saved).sets;
+        let saved = trust::record_facts(saved).sets;
         if !KeyConflict::between(self.state.records.validators.earlier_sets(), &saved).is_empty() {
             self.operate(Operation::ReplaceSets(saved));
         }

@@ -1,3 +1,5 @@
+use std::time::UNIX_EPOCH;
+
 use kernel::model::checks::CertificateKind;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::pki_types::CertificateDer;

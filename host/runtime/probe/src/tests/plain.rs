@@ -3,6 +3,7 @@
 use tokio::net::UdpSocket;
 
 use super::*;
+use crate::stopwatch::Stopwatch;
 
 #[tokio::test]
 async fn reading_stops_at_the_limit_the_end_marker_or_the_end_of_the_connection() {

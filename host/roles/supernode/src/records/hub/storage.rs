@@ -110,7 +110,7 @@ impl Hub {
             Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
         };
 
-        let saved = trust::record_facts(directory).sets;
+        let saved = trust::record_facts(&directory).sets;
         let conflicts =
             self.inner.group.read(|state| KeyConflict::between(state.records.validators.earlier_sets(), &saved));
         if let Some(conflict) = conflicts.first() {
