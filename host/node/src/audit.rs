@@ -1,8 +1,8 @@
 //! Reads a store's history for an audit.
 //!
-//! The audit begins at the oldest *keyframe*, a stored copy of the state. [`kernel::replay::audit`] applies all later
-//! commands again, and so *derives* a state. It compares the results with the stored rows, with each later keyframe, and
-//! at last with the stored state. The first *difference* ends the audit.
+//! The audit begins with the creation of the cluster, or else at the oldest *keyframe*, a stored copy of the state.
+//! [`kernel::replay::audit`] applies all later commands again, and so *derives* a state. It compares the results with the
+//! stored rows, with each later keyframe, and at last with the stored state. The first *difference* ends the audit.
 
 use std::collections::VecDeque;
 
@@ -42,7 +42,7 @@ pub struct AuditResult {
     pub summary: Summary,
     /// The cluster's time where the audit ended, ms since 1970.
     pub to_ms: u64,
-    /// All payouts up to that time, also those from before the first keyframe.
+    /// All payouts up to that time, also those from before the audit began.
     pub payouts: Vec<Payout>,
     /// The last sealed statement, if history has it.
     pub statement: Option<Statement>,

@@ -41,7 +41,7 @@ pub(crate) struct NextRound {
 }
 
 impl State {
-    /// Executes a command without its signatures, and records no rows.
+    /// Executes a command without checking its signatures. The outcome must not be stored.
     pub(super) fn simulate(&mut self, index: LogIndex, command: &Command) -> Outcome {
         self.execute(Effects::new(index, Mode::Simulated), command)
     }

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_validator_of_an_unrelated_cluster_with_the_same_name_is_no_sign() {
+    fn a_validator_of_an_unrelated_cluster_with_the_same_name_is_no_evidence() {
         let world = cluster();
         let unrelated = ClusterId { genesis: Genesis([77; 16]), ..world.state.group.cluster.clone() };
         assert_eq!(world.state.evidence_in_hello(node("V"), &unrelated, 0), None);

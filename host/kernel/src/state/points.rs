@@ -144,7 +144,7 @@ impl Part<Ledger> {
 
 /// Payouts. The balance of the account `paid` is the sum of their summaries.
 impl Part<Ledger> {
-    /// Paid points count as claimed, so that a payout does not lower the member's total.
+    /// [`Hot::claimed`] sums claims and payouts, so a payout does not lower the member's total.
     pub(crate) fn pay_out(&self, hot: &mut Hot, points: Points) {
         hot.earned = hot.earned.minus(points);
         hot.claimed = hot.claimed.plus(points);

@@ -66,7 +66,7 @@ impl Policies {
         }
     }
 
-    /// The slot, for a change that need not be stored.
+    /// Records no change: the caller marks what must be stored.
     pub const fn unmarked_slot(&mut self, slot: Slot) -> &mut SlotState {
         let [reward, ban, signing, check] = &mut self.slots;
         match slot {

@@ -1,4 +1,4 @@
-//! The directory of supers and validators. Any node may read it, as it may over gRPC.
+//! The directory of supers and validators. A client may read it with any key, as it may over gRPC.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
     Arc::clone(&app.context.part).signed_directory(&app).await
 }
 
-/// The same directory as plain JSON, with the validators' keys.
+/// The directory as plain JSON, without a signature.
 pub async fn validator_keys(State(app): State<App>) -> Result<Json<Directory>, Problem> {
     known_directory(&app).await.map(Json)
 }

@@ -90,7 +90,7 @@ impl Inner {
         let mut metrics = core.raft.server_metrics();
         let mut leader = core.id;
 
-        // The error of all that are still open. If none is, no proposal gets it.
+        // The error for each proposal that is still open when the loop ends.
         let error = loop {
             let open: Vec<EncodedCommand> = proposals.iter().filter_map(Proposal::open_command).cloned().collect();
             if open.is_empty() {

@@ -1,4 +1,5 @@
-//! When a leader that cannot do its work hands over. See `protocol.md#handover`.
+//! When a leader that cannot do its work steps down, by a *handover* of the leadership to another super. See
+//! `protocol.md#handover`.
 //!
 //! Raft keeps a leader as long as it can call a majority. But reports and validators need connections *to* the leader, so
 //! a closed port stops all work, and no election ends that.

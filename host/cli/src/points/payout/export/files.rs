@@ -1,6 +1,7 @@
 //! Writes the files of an export, so that no transfers of an earlier export stay beside them.
 //!
-//! *Safe* is a wallet with several signers. It reads only so few transfers from a file that an export may need several.
+//! *Safe* is a wallet with several signers. It reads at most [`SAFE_ROWS`] transfers from a file, so an export may need
+//! several files.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,4 @@
-//! The signs of [lost history](kernel::restore::hold) in a validator's hello.
+//! The evidence of [lost history](kernel::restore::hold) in a validator's hello.
 
 use api::action::ActionKind;
 use api::restore::lost_history_hint;
@@ -16,19 +16,19 @@ impl Hub {
     pub(super) async fn note_other_incarnation(&self, node: NodeId, named: &str) -> String {
         let group = &self.inner.group;
         let now_ms = group.now_ms();
-        let sign = group.read(|state| {
+        let evidence = group.read(|state| {
             self.other_cluster().note(node, named, state);
             state.evidence_in_hello(node, &named.parse::<ClusterId>().ok()?, now_ms)
         });
 
-        let is_sign = sign.is_some();
-        if let Some(sign) = sign {
-            let _repeated_with_the_next_hello = group.propose(Command::ValidatorAhead(sign)).await;
+        let has_evidence = evidence.is_some();
+        if let Some(evidence) = evidence {
+            let _repeated_with_the_next_hello = group.propose(Command::ValidatorAhead(evidence)).await;
         }
 
         group.read(|state| {
             let cluster = &state.group.cluster;
-            if is_sign || state.missing_rounds().any(|missing| missing.validator == node) {
+            if has_evidence || state.missing_rounds().any(|missing| missing.validator == node) {
                 format!(
                     "this super belongs to {cluster}, which has lost history; its operator must run {}",
                     ActionKind::RestoreGroup
@@ -43,15 +43,15 @@ impl Hub {
     pub(super) async fn compare_newest_seal(&self, node: NodeId, hello: &ValidatorHello) -> bool {
         let group = &self.inner.group;
         let now_ms = group.now_ms();
-        let sign = group.read(|state| state.evidence_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
-        let Some(sign) = sign else { return true };
+        let evidence = group.read(|state| state.evidence_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
+        let Some(evidence) = evidence else { return true };
 
         // The proposal would wait for a leader, and with it the validator's hellos to the other supers.
         if group.leadership().borrow().leader.is_none() {
             return false;
         }
 
-        let Ok(Ok(reply)) = group.propose(Command::ValidatorAhead(sign)).await else { return false };
+        let Ok(Ok(reply)) = group.propose(Command::ValidatorAhead(evidence)).await else { return false };
         if reply == (Reply::Changed { count: 1 }) {
             let hint = lost_history_hint().to_string();
             tracing::error!(validator = %node, hint, "the cluster lacks a sealed batch; records and payouts wait");

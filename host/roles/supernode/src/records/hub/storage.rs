@@ -207,9 +207,9 @@ impl Hub {
 
         let group = &self.inner.group;
         let now_ms = group.now_ms();
-        let sign = group
+        let evidence = group
             .read(|state| seals.iter().find_map(|(node, seal)| state.evidence_in_certificate(*node, seal, now_ms)));
-        sign.map(Command::ValidatorAhead)
+        evidence.map(Command::ValidatorAhead)
     }
 
     fn new_record_facts(&self, deletions: &mut DeletionLog, now_ms: u64) -> Vec<Command> {
