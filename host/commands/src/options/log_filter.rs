@@ -27,6 +27,7 @@ const CRATES: &[&str] = &[
     "server",
     "store",
     "supernode",
+    "trust",
     "validator",
     "views",
     "wire",
