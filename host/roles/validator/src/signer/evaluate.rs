@@ -8,7 +8,7 @@ use api::restore::lost_history_hint;
 use compiler::policy_log::log;
 use kernel::model::policies::{Fault, Policy, Slot};
 use kernel::model::records::certificate::leaves;
-use kernel::model::records::review::{POLICY_FAULT, evaluate_batch, verdicts};
+use kernel::model::records::review::{evaluate_batch, verdicts};
 use kernel::model::records::{Batch, BatchContents, Review, tree};
 use kernel::{ClusterId, Digest};
 use policy::{LoadStatus, PreparedPolicy};
@@ -193,7 +193,7 @@ impl Signer {
         if self.inner.faults.has_small_stack.load(std::sync::atomic::Ordering::Relaxed) {
             for (code, _) in codes.iter_mut().zip(review.records).filter(|(_, record)| record.body.starts_with(b"deep"))
             {
-                *code = POLICY_FAULT;
+                *code = kernel::model::records::review::POLICY_FAULT;
             }
         }
 
