@@ -27,11 +27,10 @@ impl Inner {
             let Some(core) = inner.running().await else { return };
             let mut metrics = core.raft.server_metrics();
             loop {
-                let (leads, term, leader) = {
-                    let now = metrics.borrow_and_update();
-                    let leader = inner.leader(core, &now);
-                    (now.state.is_leader() && now.vote.committed, Term(now.vote.leader_id.term), leader)
-                };
+                let now = metrics.borrow_and_update().clone();
+                let leads = now.state.is_leader() && now.vote.committed;
+                let term = Term(now.vote.leader_id.term);
+                let leader = inner.leader(core, &now);
                 inner.set_leadership(Leadership {
                     term,
                     leader,
@@ -84,6 +83,8 @@ impl Inner {
 
     /// The leader, if its last message is recent. After a restart openraft names the last known leader, even if that
     /// super is gone. A replica that only replicates names none, so that its super takes part in nothing else.
+    ///
+    /// This function may wait for the state. So `now` must be a copy: a borrow would make openraft wait too.
     fn leader(&self, core: &Core, now: &RaftServerMetrics<Types>) -> Option<NodeId> {
         let id = now.current_leader.filter(|_| now.vote.committed && core.introducer.fence.is_live())?;
         let last_contact = core.introducer.contact(id).last_message;
@@ -94,7 +95,8 @@ impl Inner {
 
     /// Updates the reported leader, which may have stopped sending messages.
     pub(super) fn check_leader(&self, core: &Core) {
-        let leader = self.leader(core, &core.raft.server_metrics().borrow_watched());
+        let now = core.raft.server_metrics().borrow_watched().clone();
+        let leader = self.leader(core, &now);
         self.leadership.send_if_modified(|now| {
             let changed = !now.ready && now.leader != leader && leader != Some(self.key);
             if changed {
