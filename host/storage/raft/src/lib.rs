@@ -85,7 +85,7 @@ pub use progress::ProgressTable;
 pub use runtime::{SeedGuard, seed};
 pub use service::{Caller, RaftServer, Roster};
 pub use start::{GroupOptions, LogRetention, StartError};
-pub use state_lock::{StateLock, StateUpdate};
+pub use state_lock::{StateGuard, StateLock, StateUpdate};
 pub use status::{DistantMember, Member};
 pub use store::Exclusion;
 pub use time::WallClock;

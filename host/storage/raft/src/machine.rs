@@ -21,7 +21,7 @@ use kernel::rules::time::clock::StateTime;
 use kernel::{ClusterEvent, LogIndex, Rejection, Reply, RoundId, State};
 use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, RaftStateMachine};
-use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
@@ -30,7 +30,7 @@ use crate::blocking::BlockingMode;
 use crate::divergence::SharedCheck;
 use crate::keyframes::{self, KeyframeWriter};
 use crate::log::{LogView, error_chain};
-use crate::state_lock::StateLock;
+use crate::state_lock::{StateGuard, StateLock};
 use crate::types::{RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, place, raft_last_applied};
 
 pub use snapshots::SnapshotBuilder;
@@ -157,11 +157,11 @@ impl Machine {
         f(&self.lock_state())
     }
 
-    pub(crate) fn lock_state(&self) -> RwLockReadGuard<'_, State> {
+    pub(crate) fn lock_state(&self) -> StateGuard<'_> {
         self.shared.state.read()
     }
 
-    pub(crate) fn try_lock_state(&self) -> Option<RwLockReadGuard<'_, State>> {
+    pub(crate) fn try_lock_state(&self) -> Option<StateGuard<'_>> {
         self.shared.state.try_read()
     }
 

@@ -5,11 +5,11 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kernel::{ClusterEvent, LogIndex, State};
-use parking_lot::RwLockReadGuard;
 use tokio::sync::{broadcast, watch};
 
 use crate::group::Applied;
 use crate::machine::{self, Machine, Watcher};
+use crate::state_lock::StateGuard;
 use crate::time::ClusterClock;
 
 /// Maximum number of events that wait for a slow subscriber. It misses older ones, but can read their effects in the
@@ -58,7 +58,7 @@ impl StateView {
         f(state.as_deref().unwrap_or(&self.empty))
     }
 
-    pub(crate) fn try_lock(&self) -> Option<RwLockReadGuard<'_, State>> {
+    pub(crate) fn try_lock(&self) -> Option<StateGuard<'_>> {
         self.machine.get()?.try_lock_state()
     }
 
