@@ -278,7 +278,15 @@ impl Supers {
 
     /// The first problem found; `None` if the group is healthy.
     async fn find_problem(&self) -> Result<Option<String>> {
+        // A super that hangs or has ended is reported first, because CI's summary shows only the start of an error.
         let members = self.members();
+        for &at in &members {
+            let node = self.super_at(at)?;
+            if read(&node.api()?, "/v1/status").await.is_none() {
+                return Ok(Some(format!("super-{} does not return its status\n{}", at + 1, node.process.tail(10))));
+            }
+        }
+
         let leader = self.super_at(self.leader().await?)?;
         let Some(list) = read(&leader.admin(), "/v1/cluster/members?read=local").await else {
             return Ok(Some("the leader does not return the list of members".into()));
@@ -291,11 +299,6 @@ impl Supers {
         };
         if rows.len() != members.len() || !rows.iter().all(is_healthy) {
             return Ok(Some(format!("the leader reports unhealthy members: {list}")));
-        }
-        for at in members {
-            if read(&self.super_at(at)?.api()?, "/v1/status").await.is_none() {
-                return Ok(Some(format!("super-{} does not respond", at + 1)));
-            }
         }
         Ok(None)
     }

@@ -113,13 +113,18 @@ impl Process {
 
     /// The end of the output, for the message of a failure.
     pub fn last_lines(&self) -> String {
+        self.tail(SHOWN_LINES)
+    }
+
+    /// Like [`Process::last_lines`], with at most `count` lines.
+    pub fn tail(&self, count: usize) -> String {
         // This runs while a test fails, and a second panic would abort all tests.
         let mut lines = self.try_printed().unwrap_or_else(|error| vec![format!("{error:#}")]);
         if self.log.is_some() {
             // With thousands of followers, changes of standing would hide everything else.
             lines.retain(|line| !line.contains(": standing "));
         }
-        format!("--- the last lines of {}:\n{}", self.name, lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"))
+        format!("--- the last lines of {}:\n{}", self.name, lines[lines.len().saturating_sub(count)..].join("\n"))
     }
 
     /// Waits for a matching line, starting at index `from`. Returns the line and the index after it.
