@@ -1,11 +1,12 @@
 //! Reads the fenced blocks of the manual, and types their commands into a shell.
 
 use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use cluster::kit::{Process, TIMEOUT, try_until, until};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde_json::Value;
 
 /// A fenced block: its language and its lines. A line that ends with `\` is joined with the next one, and a
@@ -78,7 +79,13 @@ pub fn is_read(line: &str) -> bool {
 pub struct Shell {
     process: Process,
     /// Background processes by command line.
-    background: BTreeMap<String, Pid>,
+    background: BTreeMap<String, Job>,
+}
+
+struct Job {
+    pid: Pid,
+    /// Signals use this descriptor, because another process may reuse `pid` after the job has ended.
+    pidfd: OwnedFd,
 }
 
 impl Shell {
@@ -161,14 +168,17 @@ impl Shell {
         // The job may print something too.
         let printed = self.run_ok(&format!("{line} echo \"__job $!\""));
         let pid = printed.split("__job ").nth(1).unwrap().split_whitespace().next().unwrap();
-        self.background.insert(line.to_string(), Pid::from_raw(pid.parse().unwrap()).unwrap());
+        let pid = Pid::from_raw(pid.parse().unwrap()).unwrap();
+        let pidfd = pidfd_open(pid, PidfdFlags::empty())
+            .unwrap_or_else(|error| panic!("cannot open the job `{line}`, which may have ended: {error}"));
+        self.background.insert(line.to_string(), Job { pid, pidfd });
     }
 
     /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.
     pub fn send_signal(&self, part: &str, signal: Signal) -> i32 {
-        let (_, pid) = self.job(part);
-        kill_process(pid, signal).unwrap();
-        pid.as_raw_nonzero().get()
+        let (_, job) = self.job(part);
+        pidfd_send_signal(&job.pidfd, signal).unwrap();
+        job.pid.as_raw_nonzero().get()
     }
 
     /// Waits for the ban of a follower that was just killed. If a pause of the super has excused that crash, the
@@ -180,8 +190,8 @@ impl Shell {
 
         loop {
             // Otherwise the shell would report the end of the job in the output of a later command.
-            let (line, pid) = self.job(name);
-            self.run_line(&format!("wait {}", pid.as_raw_nonzero()));
+            let (line, job) = self.job(name);
+            self.run_line(&format!("wait {}", job.pid.as_raw_nonzero()));
 
             let node = until("the result of the crash", || Some(self.json(&read)).filter(has_result));
             if is_banned(&node) {
@@ -196,17 +206,17 @@ impl Shell {
     }
 
     /// The command line that contains `part`, and its background process.
-    fn job(&self, part: &str) -> (String, Pid) {
-        let (line, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
-        (line.clone(), *pid)
+    fn job(&self, part: &str) -> (String, &Job) {
+        let (line, job) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
+        (line.clone(), job)
     }
 }
 
 impl Drop for Shell {
     fn drop(&mut self) {
-        for pid in self.background.values() {
+        for job in self.background.values() {
             // Ignore errors, because some of the processes have already ended.
-            let _ = kill_process(*pid, Signal::KILL);
+            let _ = pidfd_send_signal(&job.pidfd, Signal::KILL);
         }
     }
 }
