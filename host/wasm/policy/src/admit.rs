@@ -29,6 +29,7 @@ use kernel::rules::policies::columns::is_extra;
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
 
+use crate::attempts;
 use crate::contract;
 use crate::engine::Engine;
 use crate::finding::{Finding, Findings};
@@ -362,7 +363,7 @@ fn check_start(
         .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?
         .with_wasi_answers(answers);
 
-    match program.instantiate(&empty_call_limits(limits)).result {
+    match attempts::repeat(|| program.instantiate(&empty_call_limits(limits))).result {
         Ok(()) => Ok(program),
         Err(fault) => {
             let is_type_mismatch = fault.kind == FaultKind::Trap && fault.message.starts_with("expected ");
@@ -389,7 +390,7 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
         return Err(Findings::one("config", message, "shorten it"));
     }
 
-    program.describe(config, &empty_call_limits(limits)).result.map_err(|fault| match fault.kind {
+    attempts::repeat(|| program.describe(config, &empty_call_limits(limits))).result.map_err(|fault| match fault.kind {
         FaultKind::Refused => {
             let message = format!("the policy rejects its config: {}", fault.message);
             Findings::one("config", message, format!("fix the config, which is {}", plain::shortened(config, 300)))

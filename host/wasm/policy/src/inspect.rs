@@ -5,6 +5,7 @@ use kernel::base::plain;
 use kernel::model::policies::{Description, Fault, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
+use crate::attempts;
 use crate::engine::Engine;
 use crate::finding::Findings;
 use crate::prepared::Program;
@@ -77,8 +78,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
     let describe_result = match slot {
         None => Err(DescribeError::NoWorld),
         Some(slot) => match Program::link(engine, slot, &component) {
-            Ok(program) => program
-                .describe(config, &empty_call_limits(limits))
+            Ok(program) => attempts::repeat(|| program.describe(config, &empty_call_limits(limits)))
                 .result
                 .map(truncate_texts)
                 .map_err(DescribeError::Fault),

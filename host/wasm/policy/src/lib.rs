@@ -25,6 +25,7 @@
 
 mod admit;
 mod annotations;
+pub mod attempts;
 mod finding;
 mod inspect;
 pub mod samples;

@@ -261,6 +261,6 @@ pub(super) fn digest_of(bytes: &[u8], config: &str) -> Digest {
 /// A request that a check would send, which shows what it needs of a super.
 pub(crate) async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
     let config = config.to_owned();
-    let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]).result;
-    tokio::task::spawn_blocking(prepare).await.ok()?.ok()?.pop()
+    let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]);
+    tokio::task::spawn_blocking(|| policy::attempts::repeat(prepare)).await.ok()?.result.ok()?.pop()
 }

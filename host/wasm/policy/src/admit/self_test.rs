@@ -6,6 +6,7 @@ use kernel::model::policies::interface::{check_judgement, check_reward, presence
 use kernel::model::policies::{Call, Column, Description, Evaluation, Fault, Members, Policy, RoundInput, Slot};
 use kernel::model::records::{Review, review};
 
+use crate::attempts;
 use crate::finding::Findings;
 use crate::samples::{self, NOW_MS};
 
@@ -53,7 +54,7 @@ fn test_rounds<T: PartialEq>(
 ) -> Result<(), Findings> {
     for (name, round, members, memory) in &round_calls(policy.description()) {
         call_twice(name, FAULT_HINT, || {
-            let answer = decide(&Call { config, round, members, memory }).result?;
+            let answer = attempts::repeat(|| decide(&Call { config, round, members, memory })).result?;
             validate(&answer, members.len(), policy.description()).map(|()| answer)
         })?;
     }
@@ -63,7 +64,7 @@ fn test_rounds<T: PartialEq>(
 fn test_signing(policy: &dyn Policy, config: &str) -> Result<(), Findings> {
     let (context, records) = review::sample();
     call_twice(&format!("a batch of {} records", records.len()), FAULT_HINT, || {
-        let codes = policy.review(&Review { config, context, records: &records }).result?;
+        let codes = attempts::repeat(|| policy.review(&Review { config, context, records: &records })).result?;
         review::check_verdicts(&codes, records.len(), policy.description()).map(|_| codes)
     })?;
     Ok(())
@@ -71,7 +72,7 @@ fn test_signing(policy: &dyn Policy, config: &str) -> Result<(), Findings> {
 
 fn test_check(check: &dyn Policy, config: &str) -> Result<(), Findings> {
     let seeds = [Digest::of(b"self-test").0, [0; 32], [0xff; 32]];
-    let prepare = || exchange::prepare(check, config, NOW_MS, &seeds).result;
+    let prepare = || attempts::repeat(|| exchange::prepare(check, config, NOW_MS, &seeds)).result;
     let requests = call_twice(&format!("{} seeds", seeds.len()), FAULT_HINT, prepare)?;
 
     let transport = samples::transport(check);
@@ -79,7 +80,7 @@ fn test_check(check: &dyn Policy, config: &str) -> Result<(), Findings> {
     for (seed, request) in seeds.into_iter().zip(&requests) {
         batch.push(samples::reply(transport, seed, request, b"hello".to_vec()));
     }
-    let grade = |replies: &[Reply]| exchange::grade(check, config, replies).result;
+    let grade = |replies: &[Reply]| attempts::repeat(|| exchange::grade(check, config, replies)).result;
     call_twice(&format!("{} replies", batch.len()), REPLY_HINT, || grade(&batch))?;
 
     // One call for each reply, so that the finding can name it.

@@ -11,15 +11,12 @@ use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRe
 use kernel::replay::rehearsal::{Concern, NoAnswer, Rehearsal};
 use kernel::rules::records::fee::FeeChange;
 use kernel::{Command, Digest, RoundId, State};
-use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
+use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal, attempts};
 use store::{Store, StoreError};
 
 use super::Assessment;
 use crate::group::Group;
 use crate::round_keys::RoundKeys;
-
-/// A timeout may come from a busy machine, so a call is tried this often.
-const ATTEMPTS: usize = 3;
 
 /// A suspect round says little about a policy, so the rehearsal looks this many rounds back for another.
 const SEARCHED_ROUNDS: u64 = 20;
@@ -201,17 +198,9 @@ impl<'a> PatientPolicy<'a> {
     }
 
     fn repeat<T>(&self, attempt: impl Fn() -> Evaluation<T>) -> Evaluation<T> {
-        let mut attempts = 0;
-        loop {
-            let evaluation = attempt();
-            attempts += 1;
-
-            let is_late = evaluation.result.as_ref().is_err_and(|fault| !fault.kind.is_deterministic());
-            if !is_late || attempts == ATTEMPTS || self.has_timed_out.load(Ordering::Relaxed) {
-                self.has_timed_out.fetch_or(is_late, Ordering::Relaxed);
-                return evaluation;
-            }
-        }
+        let evaluation = if self.has_timed_out.load(Ordering::Relaxed) { attempt() } else { attempts::repeat(attempt) };
+        self.has_timed_out.fetch_or(attempts::is_inconclusive(&evaluation), Ordering::Relaxed);
+        evaluation
     }
 }
 
