@@ -16,6 +16,10 @@ echo "exit code $code, settings $settings"
 read -r line
 "#;
 
+/// Twenty followers share a process with their super. With shorter rounds, a busy machine makes them miss their time
+/// limits and reconnect, which adds to the load. Then no check ends in time.
+const ROUND_MS: u64 = 2_000;
+
 /// A demo in a window of 80 × 24. Dropping this value ends both.
 struct Window {
     folder: tempfile::TempDir,
@@ -34,7 +38,7 @@ impl Window {
         let (term, program) = (format!("TERM={term}"), program());
         let mut arguments = vec!["new-session", "-d", "-x", "80", "-y", "24", "env", &term, "sh", "run.sh"];
         arguments.extend([program.to_str().unwrap(), "demo", "--rest", "127.0.0.1:0", "--validators", "0"]);
-        let round_ms = stretched(500).to_string();
+        let round_ms = stretched(ROUND_MS).to_string();
         arguments.extend(["--flaky", "0", "--interval", &round_ms]);
         arguments.extend(more);
         window.tmux(&arguments);
