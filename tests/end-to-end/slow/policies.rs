@@ -25,7 +25,7 @@ fn expensive_component_is_rejected_while_rounds_continue() {
     let (first, from) = (last_round(&site.api), process.printed().len());
     set_policy(&site, &policy_config("slow.wasm", "{}"));
     process.signal(Signal::HUP);
-    // The compiler has low priority, so on a busy machine it may hit the timeout first.
+    // On a busy machine, the compiler may hit the timeout first.
     process.wait_for_line_after(from, "why the component is rejected", |line| {
         let ended = line.contains("compiling it needs more than ") || line.contains("compiling it timed out after ");
         ended && line.contains("fewer and smaller functions")

@@ -115,9 +115,15 @@ pub struct CompileLimits {
 impl Default for CompileLimits {
     fn default() -> Self {
         // JavaScript with QuickJS (1.6 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
-        // long.
-        let cpu_s = if cfg!(debug_assertions) { 200 } else { 20 };
-        Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1, has_low_priority: true }
+        // long, so on a busy machine it would wait for minutes at a low priority.
+        let is_optimised = !cfg!(debug_assertions);
+        Self {
+            memory_bytes: 1 << 30,
+            cpu_s: if is_optimised { 20 } else { 200 },
+            wall: Duration::from_secs(COMPILE_S),
+            threads: 1,
+            has_low_priority: is_optimised,
+        }
     }
 }
 
