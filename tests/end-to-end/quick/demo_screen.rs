@@ -17,7 +17,7 @@ read -r line
 "#;
 
 /// Twenty followers share a process with their super. With shorter rounds, a busy machine makes them miss their time
-/// limits and reconnect, which adds to the load. Then no check ends in time.
+/// limits and reconnect, which adds to the load. Then no mirror is checked in time.
 const ROUND_MS: u64 = 2_000;
 
 /// A demo in a window of 80 × 24. Dropping this value ends both.

@@ -115,7 +115,7 @@ pub struct CompileLimits {
 impl Default for CompileLimits {
     fn default() -> Self {
         // JavaScript with QuickJS (1.6 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
-        // long, so on a busy machine it would wait for minutes at a low priority.
+        // long. It keeps the normal priority, because a busy machine would otherwise starve it for minutes.
         let is_optimised = !cfg!(debug_assertions);
         Self {
             memory_bytes: 1 << 30,
