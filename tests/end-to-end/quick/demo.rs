@@ -2,15 +2,15 @@
 
 use cluster::kit::strikes::{assert_no_strike, is_missed, wait_for_result_of_kill};
 use cluster::kit::{
-    Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_move, wait_for_round,
+    Process, get, run, run_err, run_ok, start_demo, stretched, try_get, until, wait_for_move, wait_for_round,
     wait_until_paid_again,
 };
 
 #[test]
 fn demo_shows_ban_return_and_penalty() {
     let folder = tempfile::tempdir().unwrap();
-    // Validators are much of the demo's work, and a demo that lags gives no strikes. `.ci/run demo` has all four.
-    let (mut demo, api) = start_demo(folder.path(), "--validators 1");
+    // A demo that lags gives no strikes, so this one has less work. `.ci/run demo` has the default settings.
+    let (mut demo, api) = start_demo(folder.path(), &format!("--validators 1 --interval {}", stretched(2_000)));
     let mut from = 0;
     for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
         (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));
