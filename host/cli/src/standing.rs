@@ -145,15 +145,17 @@ pub struct BanAdd {
 impl BanAdd {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
-        let rounds = match self.duration {
-            Some(ms) => ms.div_ceil(present_interval_ms(&api).await?),
-            None => self.rounds.unwrap_or_default(),
-        };
-
-        let length = self.duration.map_or_else(|| pluralize(&rounds, "round", "rounds"), duration_text);
+        let given_rounds = self.rounds.unwrap_or_default();
+        let length = self.duration.map_or_else(|| pluralize(&given_rounds, "round", "rounds"), duration_text);
         let question = |nodes: &str| format!("Ban {nodes} for {length}?");
         let Keys { node, nodes } =
             self.selection.confirm(&api, self.connection.output, selection::Bans::Change, question).await?;
+
+        // The length of a round may change while the user reads the question.
+        let rounds = match self.duration {
+            Some(ms) => ms.div_ceil(present_interval_ms(&api).await?),
+            None => given_rounds,
+        };
 
         let dry_run = self.selection.dry_run;
         let body = BanBody { node, nodes, rounds, reason: self.reason, dry_run };

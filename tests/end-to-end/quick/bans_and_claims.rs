@@ -140,16 +140,26 @@ fn repeated_claim_is_paid_once() {
 
 #[test]
 fn a_ban_has_its_length_while_longer_rounds_are_scheduled() {
+    let ban = until("a ban before the longer rounds begin", ban_before_longer_rounds);
+    let length_ms = ban["until_ms"].as_u64().unwrap() - ban["time_ms"].as_u64().unwrap();
+    assert_eq!((length_ms + 1_800_000) / 3_600_000, 24, "{ban}");
+}
+
+/// Schedules longer rounds in a new cluster, and bans a follower for a day. Returns the ban as it is in the longer
+/// rounds, or `None` if they began before the command had ended.
+fn ban_before_longer_rounds() -> Option<Value> {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path(), "");
+    let site = Site::of_super(folder.path(), "super-1", 3_000, "");
+    let _super = site.start();
     let _follower = Site::of_follower(folder.path(), "a", &site).start();
     wait_until_paid(&site.api, "a");
 
-    site.run_ok(&["cluster", "set", "round.interval_ms", "10s", "--yes"]);
+    site.run_ok(&["cluster", "set", "round.interval_ms", "1m", "--yes"]);
     site.run_ok(&["bans", "add", "a", "--for", "1d", "--reason", "test"]);
-    until("the longer rounds", || get(&site.api, "/v1/settings")["next"].is_null().then_some(()));
+    if get(&site.api, "/v1/settings")["next"].is_null() {
+        return None;
+    }
 
-    let ban = get(&site.api, "/v1/bans")["bans"][0].take();
-    let length_ms = ban["until_ms"].as_u64().unwrap() - ban["time_ms"].as_u64().unwrap();
-    assert_eq!((length_ms + 1_800_000) / 3_600_000, 24, "{ban}");
+    until("the longer rounds", || get(&site.api, "/v1/settings")["next"].is_null().then_some(()));
+    Some(get(&site.api, "/v1/bans")["bans"][0].take())
 }
