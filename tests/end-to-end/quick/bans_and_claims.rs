@@ -143,10 +143,13 @@ fn a_ban_has_its_length_while_longer_rounds_are_scheduled() {
     let ban = until("a ban before the longer rounds begin", ban_before_longer_rounds);
     let length_ms = ban["until_ms"].as_u64().unwrap() - ban["time_ms"].as_u64().unwrap();
     assert_eq!((length_ms + 1_800_000) / 3_600_000, 24, "{ban}");
+    // The time above is the estimate from the start of the ban, so it would not show a missing conversion.
+    let rounds = ban["until_round"].as_u64().unwrap() - ban["round"].as_u64().unwrap();
+    assert_eq!((rounds + 30) / 60, 24, "{ban}");
 }
 
-/// Schedules longer rounds in a new cluster, and bans a follower for a day. Returns the ban as it is in the longer
-/// rounds, or `None` if they began before the command had ended.
+/// Schedules longer rounds in a new cluster, and bans a follower for a day. Returns the ban after the longer rounds
+/// begin, or `None` if they began before the command had ended.
 fn ban_before_longer_rounds() -> Option<Value> {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 3_000, "");
